@@ -1,192 +1,87 @@
 //! Tests that the alerts of a real Alertmanager open and close an incident, even if either side
 //! restarts.
 
-use crate::run::free_port;
-use crate::up_run::UpRun;
-use nix::sys::signal::{Signal, kill};
-use nix::unistd::Pid;
+use crate::json::find;
+use crate::scripted::http;
+use crate::up_run::Workstation;
+use picket::roles::gateway::webhook_token_file;
+use picket_adapters::clock::wall_clock;
+use picket_core::config::Mesh;
+use picket_core::time::Timestamp;
+use picket_test_kit::free_address;
 use serde_json::{Value, json};
-use std::path::PathBuf;
-use std::process::{Child, Command, Stdio};
-use std::time::Duration;
 
-/// Allows for a slow machine. The whole test takes about seventy seconds.
-const WAIT_TIMEOUT: Duration = Duration::from_secs(100);
-
-struct Alertmanager {
-    folder: tempfile::TempDir,
-    port: u16,
-    child: Child,
-}
-
-impl Alertmanager {
-    /// Starts an Alertmanager that sends all alerts to Picket's gateway.
-    fn start(gateway: &str, token_file: &str) -> Self {
-        let (folder, port) = (tempfile::tempdir().unwrap(), free_port());
-        let credentials = json!({ "authorization": { "credentials_file": token_file } });
-        let webhook = json!({ "url": format!("http://{gateway}/alertmanager"), "send_resolved": true, "http_config": credentials });
-        let route = json!({ "receiver": "picket", "group_wait": "1s", "group_interval": "1s", "repeat_interval": "30m" });
-        let config = json!({ "route": route, "receivers": [{ "name": "picket", "webhook_configs": [webhook] }] });
-        std::fs::write(folder.path().join("alertmanager.yml"), config.to_string()).unwrap();
-        let child = Self::spawn(folder.path().into(), port);
-        Self {
-            folder,
-            port,
-            child,
-        }
-    }
-
-    fn spawn(folder: PathBuf, port: u16) -> Child {
-        let log = std::fs::File::options()
-            .create(true)
-            .append(true)
-            .open(folder.join("log"))
-            .unwrap();
-        Command::new("prometheus-alertmanager")
-            .arg(format!(
-                "--config.file={}",
-                folder.join("alertmanager.yml").display()
-            ))
-            .arg(format!("--storage.path={}", folder.join("data").display()))
-            .arg(format!("--web.listen-address=127.0.0.1:{port}"))
-            // Disable clustering, so that no additional port is opened.
-            .arg("--cluster.listen-address=")
-            .stdout(Stdio::null())
-            .stderr(log)
-            .spawn()
-            .expect("Debian's prometheus-alertmanager is installed")
-    }
-
-    fn stop(&mut self) {
-        kill(
-            Pid::from_raw(self.child.id().try_into().unwrap()),
-            Signal::SIGTERM,
-        )
-        .unwrap();
-        self.child.wait().unwrap();
-    }
-
-    fn restart(&mut self) {
-        self.stop();
-        self.child = Self::spawn(self.folder.path().into(), self.port);
-    }
-
-    /// Sends the alert, as Prometheus does repeatedly. Returns `None` while Alertmanager is not
-    /// listening.
-    async fn send_alert(&self, starts_at: &str, ends_at: &str) -> Option<()> {
-        let labels = json!({ "alertname": "HighErrorRate", "severity": "critical", "namespace": "shop", "deployment": "cart" });
-        let alert = json!({ "labels": labels, "annotations": { "summary": "a tenth of all orders fails" }, "startsAt": starts_at, "endsAt": ends_at });
-        let url = format!("http://127.0.0.1:{}/api/v2/alerts", self.port);
-        let answer = reqwest::Client::new()
-            .post(url)
-            .json(&json!([alert]))
-            .send()
-            .await
-            .ok()?;
-        assert!(
-            answer.status().is_success(),
-            "{}",
-            answer.text().await.unwrap()
-        );
-        Some(())
-    }
-}
-
-impl Drop for Alertmanager {
-    fn drop(&mut self) {
-        _ = self.child.kill();
-        _ = self.child.wait();
-    }
-}
-
-fn timestamp_from_now(offset: &str) -> String {
-    let printed = Command::new("date")
-        .args(["-u", "-d", offset, "+%Y-%m-%dT%H:%M:%SZ"])
-        .output()
-        .unwrap();
-    String::from_utf8(printed.stdout).unwrap().trim().to_owned()
+/// Returns a configuration with which Alertmanager sends all alerts to Picket's gateway.
+fn alertmanager_config(mesh: &Mesh) -> Value {
+    let webhook = json!({
+        "url": format!("http://{}/alertmanager", mesh.otlp_http_listen),
+        "send_resolved": true,
+        "http_config": { "authorization": { "credentials_file": webhook_token_file(&mesh.clusters[0]) } },
+    });
+    json!({
+        "route": { "receiver": "picket", "group_wait": "1s", "group_interval": "1s", "repeat_interval": "30m" },
+        "receivers": [{ "name": "picket", "webhook_configs": [webhook] }],
+    })
 }
 
 /// Returns the ids of the incidents with this status on the alert's workload.
-fn cart_incident_ids(run: &UpRun, status: &str) -> Vec<String> {
-    let is_meant = |found: &Value| {
-        found["incident"]["service"] == "lab/shop/cart" && found["incident"]["status"] == status
-    };
-    run.incidents()
-        .into_iter()
-        .filter(is_meant)
-        .map(|found| found["incident"]["id"].as_str().unwrap().to_owned())
+fn cart_incident_ids(run: &Workstation, status: &str) -> Vec<String> {
+    let records = run.incidents();
+    let records = records.as_array().into_iter().flatten();
+    records
+        .map(|record| &record["incident"])
+        .filter(|incident| incident["service"] == "lab/shop/cart" && incident["status"] == status)
+        .map(|incident| incident["id"].as_str().unwrap().to_owned())
         .collect()
 }
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs nats-server, alertmanager"]
 async fn alert_incident_survives_restarts() {
-    let run = UpRun::start(Vec::new()).await;
-    let config = run
-        .wait_until("the gateway runs", WAIT_TIMEOUT, async || {
-            run.process_id("gateway").and(run.config())
-        })
-        .await;
-    let mut alertmanager = Alertmanager::start(
-        &config.mesh.otlp_http_listen,
-        &picket::roles::gateway::webhook_token_file(&config.mesh.clusters[0]),
-    );
-    let (starts, ends) = (timestamp_from_now("now"), timestamp_from_now("+10 minutes"));
-    run.wait_until("the alert is taken", WAIT_TIMEOUT, async || {
-        alertmanager.send_alert(&starts, &ends).await
-    })
-    .await;
+    let run = Workstation::with_objects(Vec::new()).await;
+    let mesh = run.up("").await.config.mesh;
+    run.write("alertmanager.yml", alertmanager_config(&mesh).to_string());
+    let address = free_address();
+    // Without clustering, it opens no additional port.
+    let options = "--config.file=alertmanager.yml --storage.path=alerts --cluster.listen-address=";
+    let mut alertmanager = run.command("prometheus-alertmanager", options);
+    alertmanager.arg(format!("--web.listen-address={address}"));
+    let starts = wall_clock();
+    let send_alert = async |ends: Timestamp| {
+        let alerts = json!([{
+            "labels": { "alertname": "HighErrorRate", "severity": "critical", "namespace": "shop", "deployment": "cart" },
+            "annotations": { "summary": "a tenth of all orders fails" },
+            "startsAt": starts.to_rfc3339(), "endsAt": ends.to_rfc3339(),
+        }]);
+        let url = format!("http://{address}/api/v2/alerts");
+        let send = async || http().post(&url).json(&alerts).send().await;
+        let answer = run.until("Alertmanager listens", send).await;
+        answer.error_for_status().unwrap();
+    };
+
+    run.start("alertmanager", &mut alertmanager);
+    send_alert(starts.plus_ms(600_000)).await;
     let open = async || Some(cart_incident_ids(&run, "open")).filter(|ids| !ids.is_empty());
-    let first = run
-        .wait_until("the alert opens an incident", WAIT_TIMEOUT, open)
-        .await;
+    let first = run.until("the alert opens an incident", open).await;
     assert_eq!(first.len(), 1, "{first:?}");
 
-    alertmanager.restart();
-    run.wait_until("the alert is taken again", WAIT_TIMEOUT, async || {
-        alertmanager.send_alert(&starts, &ends).await
-    })
-    .await;
-    for part in ["gateway", "agents"] {
-        kill(
-            Pid::from_raw(run.process_id(part).unwrap()),
-            Signal::SIGKILL,
-        )
-        .unwrap();
-    }
-    let updated_at = || {
-        let mut records = run.incidents().into_iter();
-        let record = records.find(|found| found["incident"]["id"] == first[0])?;
-        record["incident"]["updated_at"].as_i64()
+    run.stop("alertmanager");
+    run.start("alertmanager", &mut alertmanager);
+    send_alert(starts.plus_ms(600_000)).await;
+    run.kill("gateway");
+    run.kill("agents");
+    let updated_at = async || {
+        let records = run.incidents();
+        find(&records, "/incident/id", &first[0])?["incident"]["updated_at"].as_i64()
     };
-    let before = run
-        .wait_until("the incident is listed", WAIT_TIMEOUT, async || {
-            updated_at()
-        })
-        .await;
-    let again = async || updated_at().filter(|at| *at > before);
-    run.wait_until("the new agent continues the incident", WAIT_TIMEOUT, again)
-        .await;
+    let before = run.until("the incident is listed", &updated_at).await;
+    let is_updated = async || updated_at().await > Some(before);
+    run.until("the new agent continues it", is_updated).await;
     assert_eq!(cart_incident_ids(&run, "open"), first);
 
-    alertmanager
-        .send_alert(&starts, &timestamp_from_now("now"))
-        .await
-        .unwrap();
-    let is_over = async || {
-        cart_incident_ids(&run, "resolved")
-            .contains(&first[0])
-            .then_some(())
-    };
-    run.wait_until(
-        "the resolved alert ends the incident",
-        WAIT_TIMEOUT,
-        is_over,
-    )
-    .await;
-    assert!(
-        cart_incident_ids(&run, "open").is_empty(),
-        "the alert should not have opened another incident"
-    );
+    send_alert(wall_clock()).await;
+    let is_over = async || cart_incident_ids(&run, "resolved").contains(&first[0]);
+    run.until("the resolved alert ends it", is_over).await;
+    let others = cart_incident_ids(&run, "open");
+    assert!(others.is_empty(), "the alert has opened {others:?}");
 }

@@ -1,8 +1,8 @@
 //! Renders the Helm chart, and checks the result against the program.
 
-use crate::run::{assert_fails, picket, run_successfully};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
+use picket_test_kit::{Launcher, Run as _, picket};
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
 use std::process::Command;
@@ -21,7 +21,7 @@ const FLOWS: &str = "--set=flows.enabled=true";
 const NARROWED: &str = "--set=networkPolicy.from.gateway[0].podSelector.matchLabels.app=collector";
 const VARIANTS: [&[&str]; 3] = [&[], EVERYTHING, JOINED];
 
-fn helm(arguments: &[&str]) -> Command {
+pub fn helm(arguments: &[&str]) -> Command {
     let mut helm = Command::new(std::env::var_os("PICKET_HELM").unwrap_or_else(|| "helm".into()));
     helm.current_dir(env!("CARGO_MANIFEST_DIR")).args(arguments);
     helm
@@ -34,7 +34,7 @@ fn template(values: &[&str]) -> Command {
 }
 
 pub fn render(values: &[&str]) -> Vec<Value> {
-    serde_saphyr::from_multiple(&run_successfully(&mut template(values))).unwrap()
+    serde_saphyr::from_multiple(&template(values).succeeds()).unwrap()
 }
 
 fn items(list: &Value) -> impl Iterator<Item = &Value> {
@@ -99,7 +99,9 @@ fn permissions(objects: &[Value]) -> BTreeSet<String> {
 #[ignore = "needs helm"]
 fn chart_passes_lint_and_renders_the_same_twice() {
     for values in VARIANTS.into_iter().chain([&[FLOWS][..]]) {
-        run_successfully(helm(&["lint", "--strict", CHART, IMAGE]).args(values));
+        helm(&["lint", "--strict", CHART, IMAGE])
+            .args(values)
+            .succeeds();
         assert_eq!(render(values), render(values));
     }
 }
@@ -136,7 +138,7 @@ fn name_of_a_model_turns_it_on_and_only_its_callers_get_the_key() {
 #[test]
 #[ignore = "needs helm"]
 fn wrong_values_are_refused_with_advice() {
-    assert_fails(&mut helm(&["template", CHART]), "cargo xtask image");
+    helm(&["template", CHART]).fails("cargo xtask image");
     for (value, reason) in [
         (EVERYTHING[0], "set store.url"),
         ("--set=write.enabled=true", "write"),
@@ -145,14 +147,14 @@ fn wrong_values_are_refused_with_advice() {
         ("--set=cluster.name=eu.prod", "pattern"),
         ("--set=ingress.enabled=true", "set dashboard.url"),
     ] {
-        assert_fails(&mut template(&[value]), reason);
+        template(&[value]).fails(reason);
     }
     for (value, reason) in [
         ("--set=flows.namespace=tools", "another namespace"),
         ("--set-json=flows.networkNamespaces=[]", "or flows.cgroups"),
         (NARROWED, "set flows.nodeCidrs"),
     ] {
-        assert_fails(&mut template(&[FLOWS, value]), reason);
+        template(&[FLOWS, value]).fails(reason);
     }
 }
 
@@ -187,7 +189,10 @@ fn probe_has_its_own_namespace_one_capability_and_no_key() {
         let copy = "--copy=tools-flows/ops-picket-flows-keys=ca.pem,ingest.token";
         assert!(texts(&pods["keys"]["containers"][0]["args"]).contains(&copy));
         // Without `--help`, it would load the probe into this machine's kernel.
-        run_successfully(picket().args(texts(&container["args"])).arg("--help"));
+        picket("")
+            .args(texts(&container["args"]))
+            .arg("--help")
+            .succeeds();
     }
     let objects = render(&[FLOWS, "--set=flows.cgroups={/sys/fs/cgroup/kubepods}"]);
     let pod = pods(&objects)["flows"];
@@ -249,13 +254,11 @@ fn roles_grant_the_requests_of_picket_and_writing_is_explicit() {
 #[test]
 #[ignore = "needs helm"]
 fn pods_are_restricted_and_picket_accepts_their_arguments_and_configuration() {
-    let folder = tempfile::tempdir().unwrap();
-    let file = folder.path().join("picket.yaml");
+    let folder = Launcher::default();
     for objects in VARIANTS.map(render) {
-        std::fs::write(&file, config_file(&objects, "picket.yaml")).unwrap();
-        let mut validate = picket();
-        validate.env("PICKET_NATS_USER", "agent");
-        run_successfully(validate.args(["config", "validate"]).arg(&file));
+        folder.write("picket.yaml", config_file(&objects, "picket.yaml"));
+        let mut validate = folder.bare_picket("config validate picket.yaml");
+        validate.env("PICKET_NATS_USER", "agent").succeeds();
         for (name, pod) in pods(&objects) {
             let (context, container) = (&pod["securityContext"], &pod["containers"][0]);
             assert_eq!(context["runAsNonRoot"], true, "{name}");
@@ -265,14 +268,14 @@ fn pods_are_restricted_and_picket_accepts_their_arguments_and_configuration() {
                 json!({"allowPrivilegeEscalation": false, "readOnlyRootFilesystem": true,
                     "capabilities": {"drop": ["ALL"]}})
             );
-            let mut command = picket();
+            let mut command = picket("");
             command.env("PICKET_CONFIG", "/nonexistent.yaml");
             command.args(texts(&container["args"]));
             match name {
                 "nats" | "admin" | "settings" => {}
                 // Without `--help`, it would write Secrets if the test runs in a pod.
-                "keys" => _ = run_successfully(command.arg("--help")),
-                _ => assert_fails(&mut command, "/nonexistent.yaml"),
+                "keys" => _ = command.arg("--help").succeeds(),
+                _ => _ = command.fails("/nonexistent.yaml"),
             }
         }
     }
@@ -329,21 +332,22 @@ fn each_pod_mounts_only_its_own_keys_and_all_of_them_are_made() {
 #[test]
 #[ignore = "needs nats-server, prometheus, helm"]
 fn nats_and_prometheus_accept_their_files() {
-    let (objects, folder) = (render(EVERYTHING), tempfile::tempdir().unwrap());
-    let file = folder.path().join("file");
-    std::fs::write(&file, config_file(&objects, "nats.conf")).unwrap();
-    let mut nats = Command::new("nats-server");
+    let (objects, folder) = (render(EVERYTHING), Launcher::default());
+    folder.write("nats.conf", config_file(&objects, "nats.conf"));
+    let mut nats = folder.command("nats-server", "-t --config nats.conf");
     nats.env("PATH", std::env::var("PATH").unwrap() + ":/usr/sbin");
     for variable in items(&pods(&objects)["nats"]["containers"][0]["env"]) {
         let value = variable["value"].as_str().unwrap_or("word");
         let value = value.replace("$(ROUTE_PASSWORD)", "word");
         nats.env(variable["name"].as_str().unwrap(), value);
     }
-    run_successfully(nats.args(["-t", "--config"]).arg(&file));
+    nats.succeeds();
 
     let rules = objects.iter().find(|one| one["kind"] == "PrometheusRule");
-    std::fs::write(&file, rules.unwrap()["spec"].to_string()).unwrap();
-    run_successfully(Command::new("promtool").args(["check", "rules"]).arg(&file));
+    folder.write("rules.json", rules.unwrap()["spec"].to_string());
+    folder
+        .command("promtool", "check rules rules.json")
+        .succeeds();
 }
 
 #[test]

@@ -1,19 +1,14 @@
 //! Only a closed output ends a command.
 
-use crate::run::picket;
+use picket_test_kit::{Run as _, picket};
 use std::process::Stdio;
 
 #[test]
 fn closed_output_ends_a_command_quietly() {
-    for arguments in [&["openapi"][..], &["completion", "bash"]] {
+    for line in ["openapi", "completion bash"] {
         let (reader, writer) = std::io::pipe().unwrap();
         drop(reader);
-        let out = picket().args(arguments).stdout(writer).output().unwrap();
-        assert_eq!(
-            (out.stderr.len(), out.status.code()),
-            (0, Some(141)),
-            "{out:?}"
-        );
+        assert_eq!(picket(line).stdout(writer).exits(141, "").stderr, "");
     }
 }
 
@@ -21,8 +16,7 @@ fn closed_output_ends_a_command_quietly() {
 fn closed_connection_does_not_end_a_command() {
     let server = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
     let url = format!("http://{}", server.local_addr().unwrap());
-    let mut command = picket();
-    command.args(["savings", "--prometheus", &url]);
+    let mut command = picket(&format!("savings --prometheus {url}"));
     let child = command.stderr(Stdio::piped()).spawn().unwrap();
     let connection = server.accept().unwrap();
     // The kernel sends this signal for a write to a connection that the other side has closed.

@@ -1,43 +1,42 @@
 //! Tests the command line as a user types it.
 
-use crate::run::{assert_fails, free_port, picket, run_successfully};
+use crate::json::{item, items, text};
+use crate::reference_run::REFERENCE_CONFIG;
+use crate::scripted::ScriptedServers;
 use picket_core::config::Config;
-use std::collections::BTreeMap;
-use std::path::{Path, PathBuf};
-use std::process::{Command, Output};
+use picket_test_kit::{
+    Launcher, Run as _, assert_has, assert_lacks, command, free_address, picket, program_path,
+};
+use serde_json::{Value, json};
+use std::process::Command;
 
-fn reference_config_path() -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/fixtures/sre-agent-config.yaml")
+/// Returns a folder with this `picket.yaml`.
+fn folder_with(config: impl ToString) -> Launcher {
+    let folder = Launcher::default();
+    folder.write("picket.yaml", config.to_string());
+    folder
 }
 
-fn run_config_validate(text: &str) -> Output {
-    let folder = tempfile::tempdir().unwrap();
-    let file = folder.path().join("picket.yaml");
-    std::fs::write(&file, text).unwrap();
-    picket()
-        .args(["config", "validate"])
-        .arg(&file)
-        .output()
-        .unwrap()
+/// Returns the section `mesh` for a mesh that does not run.
+pub fn stopped_mesh() -> Value {
+    let nowhere = free_address();
+    json!({ "pki_dir": "pki", "nats_url": format!("nats://{nowhere}"), "coordinators": { "1": nowhere } })
 }
 
-fn stderr_text(out: &Output) -> String {
-    String::from_utf8_lossy(&out.stderr).into_owned()
+/// Returns a command that runs at the root of the repository.
+fn in_repository(line: &str) -> Command {
+    let mut command = picket(line);
+    command.current_dir(env!("CARGO_MANIFEST_DIR"));
+    command
 }
 
 #[test]
 fn reference_configuration_is_valid() {
-    let out = picket()
-        .args(["config", "validate"])
-        .arg(reference_config_path())
-        .output()
-        .unwrap();
-    assert!(out.status.success(), "{}", stderr_text(&out));
+    in_repository("config validate tests/fixtures/sre-agent-config.yaml").succeeds();
 }
 
 #[test]
 fn unset_variable_of_a_channel_is_reported_and_stops_no_other() {
-    let folder = tempfile::tempdir().unwrap();
     let channels = "slack:
   webhook: ${SLACK_URL}
   listen: 127.0.0.1:0
@@ -46,200 +45,101 @@ fn unset_variable_of_a_channel_is_reported_and_stops_no_other() {
 webhook: { url: '${BASE_URL}/hook' }
 pagerduty: { routing_key_file: key } # not ${IN_A_COMMENT}
 ";
-    let config = format!(
+    let folder = folder_with(format!(
         "mesh:
   pki_dir: pki
-  nats_url: nats://127.0.0.1:{0}
-  coordinators: {{ 1: '127.0.0.1:{0}' }}
+  nats_url: nats://{0}
+  coordinators: {{ 1: '{0}' }}
   page_url: ${{PAGE_URL}}
 orchestration: {{ chatops: {{ channels_file: channels.yaml }} }}
 ",
-        free_port()
-    );
-    std::fs::write(folder.path().join("channels.yaml"), channels).unwrap();
-    std::fs::write(folder.path().join("picket.yaml"), config).unwrap();
-    let run = |arguments: &[&str]| {
-        let mut command = picket();
-        command.current_dir(folder.path()).env_clear();
-        command.args(["--config", "picket.yaml"]).args(arguments);
-        command.output().unwrap()
-    };
-    let validated = run(&["config", "validate"]);
-    assert!(validated.status.success(), "{}", stderr_text(&validated));
-    let doctor = String::from_utf8(run(&["doctor"]).stdout).unwrap();
-    for printed in [stderr_text(&validated), doctor] {
-        for name in ["PAGE_URL", "mesh.page_url", "SLACK_URL", "BASE_URL"] {
-            assert!(printed.contains(name), "{name}: {printed}");
-        }
-        assert!(!printed.contains("IN_A_COMMENT"), "{printed}");
+        free_address()
+    ));
+    folder.write("channels.yaml", channels);
+    let validated = folder.picket("config validate").env_clear().exits(0, "");
+    let doctor = folder.picket("doctor").env_clear().run();
+    for printed in [validated.stderr, doctor.stdout] {
+        let names = ["PAGE_URL", "mesh.page_url", "SLACK_URL", "BASE_URL"];
+        assert_has(&printed, &names);
+        assert_lacks(&printed, &["IN_A_COMMENT"]);
     }
 }
 
 #[test]
 fn dashboard_does_not_start_if_no_notifier_runs_the_channels() {
-    let folder = tempfile::tempdir().unwrap();
-    let init = ["pki", "init", "pki", "--clusters", "east"];
-    run_successfully(picket().current_dir(&folder).args(init));
-    let config = "orchestration: { chatops: { slack_webhook: 'http://127.0.0.1:9/hook' } }";
-    std::fs::write(folder.path().join("picket.yaml"), config).unwrap();
-    let dashboard = ["--config", "picket.yaml", "dashboard"];
-    assert_fails(
-        picket().current_dir(&folder).args(dashboard),
-        "add `notifier` to mesh.separate_roles",
-    );
+    let webhook = format!("http://{}/hook", free_address());
+    let folder = folder_with(json!({"orchestration": {"chatops": {"slack_webhook": webhook}}}));
+    let mut init = folder.bare_picket("pki init pki --clusters east");
+    init.succeeds();
+    let advice = "add `notifier` to mesh.separate_roles";
+    folder.picket("dashboard").fails(advice);
+}
+
+/// Changes the reference configuration, and returns the error and the number of the changed line.
+fn error_after_replacing(right: &str, wrong: &str) -> (String, usize) {
+    let place = REFERENCE_CONFIG.lines().position(|l| l.contains(right));
+    let folder = folder_with(REFERENCE_CONFIG.replace(right, wrong));
+    let validated = folder.bare_picket("config validate picket.yaml").fails("");
+    (validated.stderr, place.expect(right) + 1)
 }
 
 #[test]
 fn rejects_config_that_violates_invariant() {
-    let text = std::fs::read_to_string(reference_config_path()).unwrap();
-    for (right, wrong, key) in [
-        (
-            "auto_rollback_on_degradation: true",
-            "auto_rollback_on_degradation: false",
-            "auto_rollback_on_degradation",
-        ),
-        ("idempotency: true", "idempotency: false", "idempotency"),
-        (
-            "violation_limit: 0",
-            "violation_limit: 2",
-            "violation_limit",
-        ),
-        (
-            "approval_required_for_severity: [1, 2]",
-            "approval_required_for_severity: [1]",
-            "approval_required_for_severity",
-        ),
-        (
-            "max_fleet_restart_ratio: 0.10",
-            "max_fleet_restart_ratio: 0.26",
-            "max_fleet_restart_ratio",
-        ),
+    for (key, right, wrong) in [
+        ("auto_rollback_on_degradation", "true", "false"),
+        ("idempotency", "true", "false"),
+        ("violation_limit", "0", "2"),
+        ("approval_required_for_severity", "[1, 2]", "[1]"),
+        ("max_fleet_restart_ratio", "0.10", "0.26"),
     ] {
-        assert!(text.contains(right));
-        let out = run_config_validate(&text.replace(right, wrong));
-        let printed = stderr_text(&out);
-        assert_eq!(out.status.code(), Some(1), "{wrong}");
-        let expected = text.lines().position(|l| l.contains(right)).unwrap() + 1;
-        assert!(
-            printed.contains(key) && printed.contains(&format!(":{expected}:")),
-            "{wrong}: {printed}"
-        );
+        let [right, wrong] = [right, wrong].map(|value| format!("{key}: {value}"));
+        let (error, line) = error_after_replacing(&right, &wrong);
+        assert_has(&error, &[key, &format!(":{line}:")]);
     }
 }
 
 #[test]
 fn unknown_key_reports_line_and_suggestion() {
-    let text = std::fs::read_to_string(reference_config_path())
-        .unwrap()
-        .replace("idempotency", "idempotencey");
-    let out = run_config_validate(&text);
-    assert_eq!(out.status.code(), Some(1));
-    let line = text
-        .lines()
-        .position(|l| l.contains("idempotencey"))
-        .unwrap()
-        + 1;
-    assert!(
-        stderr_text(&out).contains(&format!("line {line}"))
-            && stderr_text(&out).contains("nearest known key is `idempotency`"),
-        "{}",
-        stderr_text(&out)
-    );
+    let (error, line) = error_after_replacing("idempotency", "idempotencey");
+    let suggestion = "nearest known key is `idempotency`";
+    assert_has(&error, &[&format!("line {line}"), suggestion]);
 }
 
 #[test]
 fn bad_usage_exits_with_two_and_a_missing_file_with_one() {
-    assert_eq!(
-        picket().arg("frobnicate").output().unwrap().status.code(),
-        Some(2)
-    );
-    let out = picket()
-        .args(["--config", "/nonexistent.yaml", "gateway"])
-        .output()
-        .unwrap();
-    assert_eq!(out.status.code(), Some(1));
-    assert!(
-        stderr_text(&out).contains("/nonexistent.yaml"),
-        "{}",
-        stderr_text(&out)
-    );
+    picket("frobnicate").exits(2, "");
+    picket("--config /nonexistent.yaml gateway").fails("/nonexistent.yaml");
 }
 
 #[test]
 fn searches_knowledge_base() {
-    let out = picket()
-        .args([
-            "kb",
-            "search",
-            "--json",
-            "--top",
-            "3",
-            "container",
-            "killed",
-            "for",
-            "memory",
-        ])
-        .output()
-        .unwrap();
-    assert!(out.status.success(), "{}", stderr_text(&out));
-    let found: serde_json::Value = serde_json::from_slice(&out.stdout).unwrap();
-    let causes: Vec<_> = found
-        .as_array()
-        .unwrap()
-        .iter()
-        .filter_map(|p| p["cause"].as_str())
-        .collect();
-    assert!(causes.iter().any(|c| c.starts_with("memory")), "{found:#}");
+    let found = picket("kb search --json --top 3 container killed for memory").json();
+    let mut causes = items(&found).iter().filter_map(|hit| hit["cause"].as_str());
+    assert!(causes.any(|cause| cause.starts_with("memory")), "{found:#}");
 }
 
 /// Checks that the binary accepts the commands in the compose file. Needs no container engine.
 #[test]
 fn compose_file_matches_binary() {
-    let deploy = Path::new(env!("CARGO_MANIFEST_DIR")).join("deploy");
-    let out = picket()
-        .args(["config", "validate"])
-        .arg(deploy.join("picket.yaml"))
-        .output()
-        .unwrap();
-    assert!(out.status.success(), "{}", stderr_text(&out));
-    let config: Config =
-        serde_saphyr::from_str(&std::fs::read_to_string(deploy.join("picket.yaml")).unwrap())
-            .unwrap();
-    let compose: serde_json::Value =
-        serde_saphyr::from_str(&std::fs::read_to_string(deploy.join("compose.yaml")).unwrap())
-            .unwrap();
-    let mut roles = BTreeMap::new();
-    for (name, service) in compose["services"]
-        .as_object()
-        .unwrap()
-        .iter()
-        .filter(|(name, _)| !name.starts_with("nats"))
-    {
-        let args: Vec<_> = service["command"]
-            .as_array()
-            .unwrap()
-            .iter()
-            .map(|a| a.as_str().unwrap())
-            .collect();
+    in_repository("config validate deploy/picket.yaml").succeeds();
+    let config: Config = serde_saphyr::from_str(include_str!("../../deploy/picket.yaml")).unwrap();
+    let compose: Value = serde_saphyr::from_str(include_str!("../../deploy/compose.yaml")).unwrap();
+    let (mut roles, mut hosts) = (Vec::new(), Vec::new());
+    for (name, service) in compose["services"].as_object().unwrap() {
+        if name.starts_with("nats") {
+            continue;
+        }
+        let args: Vec<_> = items(&service["command"]).iter().map(text).collect();
         // If the arguments are valid, the command fails only because the configuration is missing.
-        let out = picket()
+        picket("")
             .env("PICKET_CONFIG", "/nonexistent.yaml")
             .args(&args)
-            .output()
-            .unwrap();
-        assert!(
-            out.status.code() == Some(1) && stderr_text(&out).contains("/nonexistent.yaml"),
-            "{name}: {}",
-            stderr_text(&out)
-        );
+            .fails("/nonexistent.yaml");
         match args[..] {
             ["coordinator", "--id", id] => {
                 let address = &config.mesh.coordinators[&id.parse::<u64>().unwrap()];
-                assert_eq!(
-                    address.split(':').next(),
-                    Some(name.as_str()),
-                    "node {id} is reached by its container's name"
-                );
+                assert_eq!(address.split(':').next(), Some(name.as_str()), "node {id}");
+                hosts.push(name.as_str());
             }
             [_, "--cluster", cluster] => assert!(
                 config.mesh.clusters.iter().any(|c| c.name == cluster),
@@ -247,289 +147,139 @@ fn compose_file_matches_binary() {
             ),
             _ => {}
         }
-        *roles.entry(args[0].to_owned()).or_insert(0) += 1;
+        roles.push(args[0]);
     }
-    let expected = [
-        ("actuator", 1),
-        ("agent", 3),
-        ("coordinator", 3),
-        ("dashboard", 1),
-        ("gateway", 1),
-        ("notifier", 1),
-        ("observer", 1),
-        ("recorder", 1),
-    ];
+    roles.sort_unstable();
     assert_eq!(
-        roles,
-        expected
-            .map(|(role, count)| (role.to_owned(), count))
-            .into()
+        roles.join(" "),
+        "actuator agent agent agent coordinator coordinator coordinator dashboard gateway notifier \
+         observer recorder"
     );
     // The commands at the top of the compose file create all certificates that its roles need.
-    let pki = tempfile::tempdir().unwrap();
-    let dir = pki.path().join("pki");
-    let hosts: Vec<_> = config
-        .mesh
-        .coordinators
-        .values()
-        .map(|a| a.split(':').next().unwrap())
-        .collect();
-    let out = picket()
-        .args(["pki", "init"])
-        .arg(&dir)
-        .args(["--clusters", "main", "--hosts", &hosts.join(",")])
-        .output()
-        .unwrap();
-    assert!(out.status.success(), "{}", stderr_text(&out));
-    for name in [
-        "ca",
-        "node-1",
-        "node-3",
-        "agent-finops",
-        "observer-main",
-        "actuator-main",
-        "dashboard",
-        "notifier",
-        "recorder",
-        "human-operator",
-    ] {
-        assert!(dir.join(format!("{name}.pem")).exists(), "{name}.pem");
+    let folder = Launcher::default();
+    let mut init = folder.bare_picket("pki init pki --clusters main --hosts");
+    init.arg(hosts.join(",")).succeeds();
+    let names = "ca node-1 node-3 agent-finops observer-main actuator-main dashboard notifier \
+                 recorder human-operator";
+    for name in names.split(' ') {
+        assert!(folder.path(&format!("pki/{name}.pem")).exists(), "{name}");
     }
 }
 
 #[test]
 fn unknown_scenario_lists_valid_ones() {
-    for command in [&["demo"][..], &["eval", "scenarios"]] {
-        let out = picket()
-            .args(command)
-            .args(["--scenario", "chaos"])
-            .output()
-            .unwrap();
-        assert_eq!(out.status.code(), Some(2));
-        assert!(
-            stderr_text(&out).contains("chaos") && stderr_text(&out).contains("earn"),
-            "{}",
-            stderr_text(&out)
-        );
+    for line in ["demo --scenario chaos", "eval scenarios --scenario chaos"] {
+        assert_has(&picket(line).exits(2, "chaos").stderr, &["earn"]);
     }
 }
 
 #[test]
 fn lab_commands_have_help() {
-    for args in [["demo", "--help"], ["help", "demo"]] {
-        let out = picket().args(args).output().unwrap();
-        let printed = String::from_utf8_lossy(&out.stdout);
-        assert!(
-            printed.contains("Usage: picket demo") && printed.contains("--scenario"),
-            "{args:?}: {printed}{}",
-            stderr_text(&out)
-        );
+    for line in ["demo --help", "help demo"] {
+        assert_has(&picket(line).prints("Usage: picket demo"), &["--scenario"]);
     }
 }
 
 #[test]
 fn freeze_refuses_values_that_can_match_no_name() {
     let freeze = |option, name| {
-        let words = "--config /nonexistent policy freeze --for 4h --why release".split(' ');
-        picket().args(words).args([option, name]).output().unwrap()
+        let mut freeze = picket("--config /nonexistent policy freeze --for 4h --why release");
+        freeze.args([option, name]);
+        freeze
     };
     for option in ["--namespace", "--cluster", "--workload"] {
         for name in ["", "pay-?", "pay-[ab]", "shop;pay", "pay-.+", "a/b/c"] {
-            let out = freeze(option, name);
-            assert_eq!(out.status.code(), Some(2), "{option} {name}");
-            assert!(stderr_text(&out).contains("nothing was frozen"), "{name}");
+            freeze(option, name).exits(2, "nothing was frozen");
         }
     }
-    for (option, name) in [
-        ("--namespace", "Shop, pay-*"),
-        ("--workload", "StatefulSet/db"),
-        ("--cluster", "admin@gke_eu.1"),
-    ] {
-        let said = stderr_text(&freeze(option, name));
-        assert!(said.contains("/nonexistent"), "{said}");
-    }
+    freeze("--namespace", "Shop, pay-*").fails("/nonexistent");
+    freeze("--workload", "StatefulSet/db").fails("/nonexistent");
+    freeze("--cluster", "admin@gke_eu.1").fails("/nonexistent");
 }
 
 #[test]
 fn missing_lab_binary_prints_install_hint() {
-    let program = PathBuf::from(picket().get_program());
+    let program = program_path("picket");
     let folder = tempfile::tempdir_in(program.parent().unwrap()).unwrap();
     let alone = folder.path().join("picket");
     std::fs::hard_link(program, &alone).unwrap();
-    let out = Command::new(alone)
+    command(alone, "sim mesh --seeds 1")
         .env("PATH", folder.path())
-        .args(["sim", "mesh", "--seeds", "1"])
-        .output()
-        .unwrap();
-    assert_eq!(out.status.code(), Some(1));
-    assert!(
-        stderr_text(&out).contains("`cargo install --path loadtest/lab` installs it"),
-        "{}",
-        stderr_text(&out)
-    );
+        .fails("`cargo install --path loadtest/lab` installs it");
 }
 
 #[test]
 fn doctor_reports_failures_with_advice() {
-    let folder = tempfile::tempdir().unwrap();
-    let file = folder.path().join("picket.yaml");
-    let nowhere = free_port();
-    let text = format!(
-        "mesh:\n  pki_dir: {pki}\n  nats_url: nats://127.0.0.1:{nowhere}\n  coordinators: {{1: \"127.0.0.1:{nowhere}\"}}\n",
-        pki = folder.path().join("pki").display()
-    );
-    std::fs::write(&file, text).unwrap();
-    let out = picket()
-        .arg("--config")
-        .arg(&file)
-        .args(["doctor", "--json"])
-        .output()
-        .unwrap();
-    assert_eq!(out.status.code(), Some(1), "{}", stderr_text(&out));
-    let report: serde_json::Value = serde_json::from_slice(&out.stdout).unwrap();
+    let folder = folder_with(json!({ "mesh": stopped_mesh() }));
+    let report = folder.picket("doctor --json").fails("").json();
     assert_eq!(report["ok"], false);
     for (name, advice) in [
         ("certificates", "pki init"),
         ("coordinator 1", "coordinator --id 1"),
         ("bus", "nats-server"),
     ] {
-        let check = report["checks"]
-            .as_array()
-            .unwrap()
-            .iter()
-            .find(|check| check["name"] == name)
-            .expect(name);
-        assert!(
-            check["status"] == "failed" && check["advice"].as_str().unwrap().contains(advice),
-            "{check:#}"
-        );
+        let check = item(&report["checks"], "/name", name);
+        assert_eq!(check["status"], "failed", "{name}");
+        assert_has(text(&check["advice"]), &[advice]);
     }
-    let out = picket()
-        .arg("--config")
-        .arg(&file)
-        .arg("doctor")
-        .output()
-        .unwrap();
-    let printed = String::from_utf8_lossy(&out.stdout).into_owned();
-    assert!(
-        printed.contains("FAILED") && printed.contains("What to do:"),
-        "{printed}"
-    );
+    let printed = folder.picket("doctor").run().stdout;
+    assert_has(&printed, &["FAILED", "What to do:"]);
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tokio::test]
 async fn doctor_calls_each_model() {
-    let (servers, address) = crate::scripted::ScriptedServers::start().await;
-    servers.lock_state().is_claude_retired = true;
+    let servers = ScriptedServers::start().await;
+    servers.retire_claude().await;
     let retired = ("claude-3-5-sonnet", "failed", "it serves claude-sonnet-4-5");
     let good = ("gpt-4o", "ok", "answered in");
     let small = ("small", "warning", "read only about 4146 of 6000 tokens");
     for (provider, models) in [("anthropic", [retired, good]), ("openai", [small, good])] {
-        let folder = tempfile::tempdir().unwrap();
-        let (file, nowhere) = (folder.path().join("picket.yaml"), free_port());
-        let server = serde_json::json!({ "base_url": format!("http://{address}/v1") });
-        let config = serde_json::json!({
-            "diagnostics": {
-                "llm_provider": provider,
-                "model": models[0].0,
-                "validation": { "second_opinion_model": models[1].0 },
-                "models": { "anthropic": server, "openai": server },
-            },
-            "mesh": {
-                "pki_dir": folder.path().join("pki"),
-                "nats_url": format!("nats://127.0.0.1:{nowhere}"),
-                "coordinators": { "1": format!("127.0.0.1:{nowhere}") },
-            },
+        let diagnostics = json!({
+            "llm_provider": provider,
+            "model": models[0].0,
+            "validation": { "second_opinion_model": models[1].0 },
+            "models": servers.model_settings(),
         });
-        std::fs::write(&file, config.to_string()).unwrap();
-        let out = picket()
-            .arg("--config")
-            .arg(&file)
-            .args(["doctor", "--json"])
-            .output()
-            .unwrap();
-        let report: serde_json::Value = serde_json::from_slice(&out.stdout).unwrap();
+        let folder = folder_with(json!({ "diagnostics": diagnostics, "mesh": stopped_mesh() }));
+        let report = folder.picket("doctor --json").run().json();
         for (model, status, found) in models {
-            let mut checks = report["checks"].as_array().unwrap().iter();
-            let check = checks
-                .find(|check| check["name"] == format!("model {model}"))
-                .expect(model);
-            assert!(
-                check["status"] == status && check["found"].as_str().unwrap().contains(found),
-                "{check:#}"
-            );
+            let check = item(&report["checks"], "/name", &format!("model {model}"));
+            assert_eq!(check["status"], status, "{check:#}");
+            assert_has(text(&check["found"]), &[found]);
         }
     }
 }
 
 /// Without `--config`, the command would ask the hub at which the developer is signed in.
-const CHECK_OFFLINE: [&str; 4] = ["--config", "/nonexistent", "policy", "check"];
-
-fn run_on_test_case(args: &[&str], case: &str) -> Output {
-    let file = Path::new(env!("CARGO_MANIFEST_DIR")).join(format!("tests/fixtures/cases/{case}"));
-    assert!(file.exists(), "{}", file.display());
-    picket().args(args).arg(file).output().unwrap()
+fn check_policy_of(case: &str) -> Command {
+    in_repository(&format!(
+        "--config /nonexistent policy check tests/fixtures/cases/{case}"
+    ))
 }
 
 #[test]
 fn checks_freezes_as_people_write_them() {
-    let out = run_on_test_case(
-        &CHECK_OFFLINE,
-        "08-freeze-for-an-empty-namespace/policy.yaml",
-    );
-    assert_eq!(out.status.code(), Some(1));
-    assert!(
-        stderr_text(&out).contains("line 7: `namespace`"),
-        "{}",
-        stderr_text(&out)
-    );
-    let out = run_on_test_case(&CHECK_OFFLINE, "09-freeze-in-local-time/policy.yaml");
-    assert!(out.status.success(), "{}", stderr_text(&out));
+    check_policy_of("08-freeze-for-an-empty-namespace/policy.yaml").fails("line 7: `namespace`");
+    check_policy_of("09-freeze-in-local-time/policy.yaml").succeeds();
 }
 
 #[test]
 fn reads_policies_and_rules_in_any_encoding() {
-    for (case, shown) in [
-        (
-            "18-policy-saved-by-powershell/policy.json",
-            "a policy with 0 caps",
-        ),
-        (
-            "20-rules-saved-with-a-mark/sre.cedar",
-            "1 valid rules: may-act",
-        ),
-    ] {
-        let out = run_on_test_case(&CHECK_OFFLINE, case);
-        assert!(
-            String::from_utf8_lossy(&out.stdout).contains(shown),
-            "{case}: {}",
-            stderr_text(&out)
-        );
-    }
+    check_policy_of("18-policy-saved-by-powershell/policy.json").prints("a policy with 0 caps");
+    check_policy_of("20-rules-saved-with-a-mark/sre.cedar").prints("1 valid rules: may-act");
 }
 
 #[test]
 fn replays_spreadsheet_export() {
-    let out = run_on_test_case(
-        &["replay", "--json"],
-        "15-measurements-from-a-spreadsheet/queue.csv",
-    );
-    let found: serde_json::Value =
-        serde_json::from_slice(&out.stdout).unwrap_or_else(|_| panic!("{}", stderr_text(&out)));
-    assert_eq!(
-        (&found["recordings"], &found["points"]),
-        (&1.into(), &2.into()),
-        "{found}"
-    );
+    let file = "tests/fixtures/cases/15-measurements-from-a-spreadsheet/queue.csv";
+    let found = in_repository("replay --json").arg(file).json();
+    assert_eq!([&found["recordings"], &found["points"]], [1, 2], "{found}");
 }
 
 #[test]
 fn command_line_page_is_up_to_date() {
-    let generated = picket().arg("reference").output().unwrap().stdout;
-    let page =
-        std::fs::read(Path::new(env!("CARGO_MANIFEST_DIR")).join("docs/reference/cli.md")).unwrap();
     assert!(
-        generated == page,
+        picket("reference").succeeds() == include_str!("../../docs/reference/cli.md"),
         "run `picket reference > docs/reference/cli.md`"
     );
 }
@@ -540,33 +290,18 @@ fn bash_completes_subcommands() {
         COMP_WORDS=(picket incident jud) COMP_CWORD=2
         _picket picket jud incident
         echo "${COMPREPLY[@]}""#;
-    let output = std::process::Command::new("bash")
-        .args(["-c", script])
-        .arg(picket().get_program())
-        .output()
-        .unwrap();
-    assert_eq!(String::from_utf8_lossy(&output.stdout), "judge\n");
+    let mut bash = command("bash", "-c");
+    bash.arg(script).arg(program_path("picket"));
+    assert_eq!(bash.succeeds(), "judge\n");
 }
 
 #[test]
 #[ignore = "needs nats-server"]
 fn demo_leaves_a_folder_with_other_files_alone() {
-    let folder = tempfile::tempdir().unwrap();
-    let notes = folder.path().join("notes.txt");
-    std::fs::write(&notes, "important").unwrap();
-    let output = picket()
-        .args([
-            "demo",
-            "--seconds",
-            "60",
-            "--listen",
-            "127.0.0.1:0",
-            "--dir",
-        ])
-        .arg(folder.path())
-        .output()
-        .unwrap();
-    let message = String::from_utf8_lossy(&output.stderr);
-    assert!(message.contains("choose an empty folder"), "{message}");
-    assert!(notes.exists());
+    let folder = Launcher::default();
+    folder.write("notes.txt", "important");
+    picket("demo --seconds 60 --listen 127.0.0.1:0 --dir")
+        .arg(folder.folder())
+        .fails("choose an empty folder");
+    assert_eq!(folder.read("notes.txt"), "important");
 }

@@ -1,12 +1,10 @@
 //! Tests that, with sign-in on, the files of the dashboard's process are not enough to approve an
 //! action.
 
-use crate::reference_run::FIRST_FAULT_AFTER_S;
-use crate::run::run_successfully;
-use crate::scripted::ScriptedServers;
-use crate::signed_in_run::{HUB, PASSWORD, SignedInRun, signed_in_config};
+use crate::mesh_run::FIRST_FAULT_AFTER_S;
+use crate::scripted::{ScriptedServers, http};
+use crate::signed_in_run::{PASSWORD, SignedInRun, signed_in_config};
 use ed25519_dalek::SigningKey;
-use picket::commands::local_mesh::PortAllocator;
 use picket::setup::wiring::Wiring;
 use picket_adapters::clock::wall_clock;
 use picket_chatops::slack::signature;
@@ -23,10 +21,9 @@ use picket_core::ports::{Coordinator as _, PortError};
 use picket_core::secret::Secret;
 use picket_sign_in::api::{self, NewUser, Session};
 use picket_sign_in::client::SignInClient;
+use picket_test_kit::{Run as _, files_below, free_address};
 use reqwest::{Method, StatusCode};
 use serde_json::{Value, json};
-use std::net::SocketAddr;
-use std::path::{Path, PathBuf};
 
 const DASHBOARD: &str = "dashboard";
 const SLACK_SIGNING_SECRET: &str = "signing-secret-of-the-test-app";
@@ -34,12 +31,12 @@ const SLACK_SIGNING_SECRET: &str = "signing-secret-of-the-test-app";
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs nats-server"]
 async fn files_of_the_dashboard_approve_nothing() {
-    let (servers, slack) = ScriptedServers::start().await;
+    let servers = ScriptedServers::start().await;
     let mut config = signed_in_config();
     config.orchestration.chatops.two_persons_for_severity = vec![1, 2, 3, 4];
     config.orchestration.chatops.channels_file = "channels.yaml".to_owned();
-    let mut run = SignedInRun::start(config).await;
-    let buttons = start_notifier(&mut run, slack).await;
+    let run = SignedInRun::start(config).await;
+    let buttons = start_notifier(&run, &servers).await;
     let mut cookies = Vec::new();
     for name in ["kim", "lee"] {
         cookies.push(run.add_local_user(name, Role::Admin).await);
@@ -66,30 +63,29 @@ async fn files_of_the_dashboard_approve_nothing() {
     assert_two_sessions_give_one_approval(&run, &files, &entry, &cookies).await;
 
     // The entry could be approved all along, by those who may.
-    click_approve_in_slack(&run, &servers, slack, &buttons).await;
-    let approved_by = run.wait_until("the second approval counts", async || {
+    click_approve_in_slack(&run, &servers, &buttons).await;
+    let approved_by = run.until("the second approval counts", async || {
         read_entry(&run, &entry).await.approved_by
     });
     assert_eq!(approved_by.await, "chat:ann");
     // The recorder serves the store, of which the dashboard has no file.
-    let status = run_successfully(&mut run.command(HUB, &["db", "status"]));
-    assert!(status.contains("recorder/data"), "{status}");
+    run.picket("db status").prints("recorder/data");
 }
 
 /// Starts a notifier for which Ann may approve, and returns its address for button clicks.
-async fn start_notifier(run: &mut SignedInRun, slack: SocketAddr) -> String {
-    let listen = PortAllocator::default().allocate_address().unwrap();
+async fn start_notifier(run: &SignedInRun, servers: &ScriptedServers) -> String {
+    let listen = free_address();
     run.write("notifier/signing-secret", SLACK_SIGNING_SECRET);
     let channels = json!({ "slack": {
-        "webhook": format!("http://{slack}/slack"),
-        "response_origin": format!("http://{slack}"),
+        "webhook": servers.slack_url(),
+        "response_origin": servers.url(),
         "signing_secret_file": run.path("notifier/signing-secret"),
         "listen": listen,
         "people": [{ "slack": "U1ANN", "person": "ann", "role": "approver" }],
     }});
-    run.write("notifier/channels.yaml", &format!("{channels:#}"));
+    run.write("notifier/channels.yaml", format!("{channels:#}"));
     run.grant("chat", Role::Approver).await;
-    run.start_apart(&Principal::Notifier, "notifier");
+    run.start_apart("notifier", "notifier");
     listen
 }
 
@@ -107,23 +103,11 @@ fn approval_of(entry: &LedgerEntry) -> Command {
     }
 }
 
-fn files_below(folder: &Path) -> Vec<PathBuf> {
-    let paths = std::fs::read_dir(folder).unwrap();
-    let below = |path: PathBuf| {
-        if path.is_dir() {
-            files_below(&path)
-        } else {
-            vec![path]
-        }
-    };
-    paths.flat_map(|one| below(one.unwrap().path())).collect()
-}
-
 fn assert_folder_has_no_secret_of_others(run: &SignedInRun, cookies: &[String]) {
     let mut secrets = vec![PASSWORD.to_owned(), SLACK_SIGNING_SECRET.to_owned()];
     let value_of = |cookie: &String| cookie.split_once('=').unwrap().1.to_owned();
     secrets.extend(cookies.iter().map(value_of));
-    let mut keys = files_below(&run.path("hub/pki"));
+    let mut keys = files_below(&run.path("pki"));
     keys.retain(|file| {
         file.extension() == Some("key".as_ref()) && !file.ends_with("dashboard.key")
     });
@@ -189,8 +173,8 @@ async fn assert_coordinator_refuses(files: &Wiring, entry: &LedgerEntry) {
 
 /// Tries the command line, the dashboard's own route, and the sign-in process.
 async fn assert_other_ways_are_closed(run: &SignedInRun, files: &Wiring, entry: &LedgerEntry) {
-    let mut approve = run.command(DASHBOARD, &["approve", entry.id.as_str()]);
-    assert_eq!(approve.output().unwrap().status.code(), Some(1));
+    let mut approve = run.picket(&format!("approve {}", entry.id));
+    approve.current_dir(run.path(DASHBOARD)).fails("");
 
     let body = json!({ "request_id": "r1", "digest": entry.digest, "stop_epoch": 0 });
     let request = run.request(Method::POST, &format!("/api/entries/{}/approve", entry.id));
@@ -235,12 +219,8 @@ async fn assert_two_sessions_give_one_approval(
     };
     assert_eq!(violations[0].rule, LimitRule::Unconfirmed);
 
-    let path = format!(
-        "{}?entry={}&digest={}",
-        api::CONFIRM,
-        entry.id,
-        entry.digest
-    );
+    let (id, digest) = (&entry.id, &entry.digest);
+    let path = format!("{}?entry={id}&digest={digest}", api::CONFIRM);
     let request = run.request(Method::POST, &path).body("name=lee");
     let answer = request.header("cookie", cookies[1].as_str()).send().await;
     assert_eq!(answer.unwrap().status(), StatusCode::UNAUTHORIZED);
@@ -260,21 +240,16 @@ fn find_approve_button(message: &str) -> Option<Value> {
     Some(button["value"].clone())
 }
 
-async fn click_approve_in_slack(
-    run: &SignedInRun,
-    servers: &ScriptedServers,
-    slack: SocketAddr,
-    buttons: &str,
-) {
-    let button = run.wait_until("Slack has the question", async || {
-        let messages = servers.lock_state().slack.clone();
+async fn click_approve_in_slack(run: &SignedInRun, servers: &ScriptedServers, buttons: &str) {
+    let button = run.until("Slack has the question", async || {
+        let messages = servers.slack_messages().await;
         messages.iter().find_map(|one| find_approve_button(one))
     });
     let (button, now_s) = (button.await, (wall_clock().0 / 1000).to_string());
     let payload = json!({
         "type": "block_actions",
         "user": { "id": "U1ANN" },
-        "response_url": format!("http://{slack}/slack"),
+        "response_url": servers.slack_url(),
         "actions": [{
             "action_id": "picket_approve",
             "value": button,
@@ -283,8 +258,7 @@ async fn click_approve_in_slack(
     });
     let body = format!("payload={}", api::encode(&payload.to_string()));
     let signed = signature::sign(&Secret::new(SLACK_SIGNING_SECRET), &now_s, body.as_bytes());
-    let client = picket_http::client().no_proxy().build().unwrap();
-    let request = client
+    let request = http()
         .post(format!("http://{buttons}/slack/interactions"))
         .header("x-slack-request-timestamp", now_s)
         .header("x-slack-signature", signed)

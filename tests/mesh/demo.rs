@@ -4,10 +4,10 @@
 //! detection, diagnosis and repair also depend on the seed and on the machine's load, so only
 //! `--thorough` checks them. If one run misses them, a second run must meet them.
 
-use crate::run::{DemoRun, free_port, picket};
+use crate::json::item;
+use crate::run::DemoRun;
 use picket_core::ledger::EntryState;
-use picket_core::ports::Coordinator as _;
-use std::time::Duration;
+use picket_test_kit::{Launcher, Run as _, free_address};
 
 /// Maximum number of runs until the test fails.
 const ATTEMPTS_MAX: usize = 2;
@@ -20,18 +20,33 @@ const RECOVERY_TIME_TARGET_S: f64 = 120.0;
 async fn repairs_a_fault_through_real_processes() {
     // The demo's usual speed leaves the facts of a cluster valid for only three real seconds, and
     // lets the simulated engineer repair the fault before a busy machine has started the agents.
-    let options = ["--unattended", "--clusters", "1", "--speed", "1.5"];
-    let run = DemoRun::spawn("one-oom", 24, &[], &options);
-    let operator = run.operator_client().await;
-    run.wait_until("a repair ends", Duration::from_secs(280), async || {
-        let mut entries = operator.entries(100).await.ok()?.into_iter();
-        entries.find(|entry| entry.state == EntryState::Settled)
-    })
-    .await;
-    let violations = operator.status().await.unwrap().violations;
-    assert!(violations.values().all(|n| *n == 0), "{violations:?}");
-    assert!(run.command(&["audit", "verify"]).status.success());
-    crate::kill_nine::assert_doctor_passes(&run);
+    let run = DemoRun::start("--unattended --scenario one-oom --seed 24 --clusters 1 --speed 1.5");
+    let run = run.await;
+    let is_settled = async || {
+        let mut entries = run.entries().await.into_iter();
+        entries.any(|entry| entry.state == EntryState::Settled)
+    };
+    run.until("a repair ends", is_settled).await;
+    run.assert_nothing_is_violated().await;
+    assert_doctor_passes(&run);
+}
+
+/// Checks that `picket doctor` reports every part of the configuration as healthy.
+pub fn assert_doctor_passes(run: &DemoRun) {
+    let report = run.picket("doctor --json").json();
+    assert_eq!(report["ok"], true, "{report:#}");
+    for name in [
+        "coordinator 1",
+        "coordinator 3",
+        "bus",
+        "east: reading",
+        "east: rights",
+        "east: fencing",
+        "invariants",
+    ] {
+        let check = item(&report["checks"], "/name", name);
+        assert_eq!(check["status"], "ok", "{check:#}");
+    }
 }
 
 /// The test takes about three and a half minutes per run, and no other mesh runs meanwhile.
@@ -51,29 +66,13 @@ fn demo_meets_its_targets() {
 
 /// Runs the demo, checks the invariants and returns the report and what the demo printed.
 fn run_demo() -> (serde_json::Value, String) {
-    let folder = tempfile::tempdir().unwrap();
-    let json = folder.path().join("out.json");
-    let out = picket()
-        .args([
-            "demo",
-            "--seconds",
-            "180",
-            "--listen",
-            &format!("127.0.0.1:{}", free_port()),
-            "--json",
-        ])
-        .arg(&json)
+    let folder = Launcher::default();
+    let mut demo = folder.bare_picket("demo --seconds 180 --json out.json --listen");
+    demo.arg(free_address())
         .arg("--dir")
-        .arg(folder.path().join("run"))
-        .output()
-        .unwrap();
-    let printed = format!(
-        "{}\n{}",
-        String::from_utf8_lossy(&out.stdout),
-        String::from_utf8_lossy(&out.stderr)
-    );
-    assert!(out.status.success(), "{printed}");
-    let report: serde_json::Value = serde_json::from_slice(&std::fs::read(&json).unwrap()).unwrap();
+        .arg(folder.path("run"));
+    let printed = demo.exits(0, "").to_string();
+    let report: serde_json::Value = serde_json::from_str(&folder.read("out.json")).unwrap();
     let violations = report["violations"]
         .as_object()
         .expect("violations by invariant");

@@ -1,15 +1,15 @@
 //! Tests two gateways on one bus, up to its capacity.
 
-use crate::run::{free_port, program_path};
-use picket::commands::local_mesh::Supervisor;
-use picket::setup::wiring::{CLOCK_VARIABLE, Wiring};
-use picket_adapters::clock::{RunClock, wall_clock};
+use crate::scripted::http;
+use picket::setup::wiring::Wiring;
+use picket_adapters::clock::wall_clock;
 use picket_core::parts::{Part, PartReport};
-use picket_core::ports::{Bus as _, Subscription};
-use picket_test_kit::eventually;
-use reqwest::StatusCode;
+use picket_core::ports::{Bus as _, Delivery, Subscription};
+use picket_nats::JetStreamBus;
+use picket_nats::server::{self, NatsChild};
+use picket_test_kit::{Launcher, eventually, free_address};
+use reqwest::{Response, StatusCode};
 use serde_json::{Value, json};
-use std::path::Path;
 
 const STREAM_BYTES: usize = 16 << 20;
 /// These lines make one batch of 400 kB. The batches of a larger request would share one deadline,
@@ -18,25 +18,64 @@ const LINES: usize = 100;
 /// The stream cannot hold more requests than this.
 const REQUESTS_MAX: usize = STREAM_BYTES / (LINES * 4_000);
 
-/// Starts a gateway whose bus has the smallest telemetry stream. Returns its HTTP address.
-fn start_gateway(dir: &Path, nats_url: &str) -> (Supervisor, String) {
-    for folder in ["logs", "pids"] {
-        std::fs::create_dir_all(dir.join(folder)).unwrap();
+/// Gateways of the cluster `east`, on a bus with the smallest telemetry stream.
+pub struct Gateways {
+    pub launcher: Launcher,
+    nats: NatsChild,
+}
+
+impl Gateways {
+    pub fn new() -> Self {
+        picket_tls::install();
+        let launcher = Launcher::default();
+        let nats = server::spawn(&launcher.path("nats"), 0).unwrap();
+        Self { launcher, nats }
     }
-    let address = format!("127.0.0.1:{}", free_port());
-    std::fs::write(dir.join("token"), "secret").unwrap();
-    let config = json!({"mesh": {
-        "nats_url": nats_url,
-        "nats": {"telemetry_max_bytes": STREAM_BYTES},
-        "otlp_grpc_listen": format!("127.0.0.1:{}", free_port()),
-        "otlp_http_listen": address,
-        "clusters": [{"name": "east", "ingest_token_file": dir.join("token")}],
-    }});
-    std::fs::write(dir.join("picket.yaml"), config.to_string()).unwrap();
-    let clock = (CLOCK_VARIABLE, RunClock::real().to_env_string());
-    let mut supervisor = Supervisor::with_program(program_path("picket"), dir, clock);
-    supervisor.start("gateway", &["gateway"]).unwrap();
-    (supervisor, address)
+
+    /// Starts a gateway in a folder of this name. Its ingest token is `secret`.
+    pub async fn start(&self, name: &str, options: &str) -> Wiring {
+        let config = json!({"mesh": {
+            "nats_url": self.nats.url(),
+            "nats": {"telemetry_max_bytes": STREAM_BYTES},
+            "otlp_grpc_listen": free_address(),
+            "otlp_http_listen": free_address(),
+            "clusters": [{"name": "east", "ingest_token_file": "token"}],
+        }});
+        let (launcher, file) = (&self.launcher, format!("{name}/picket.yaml"));
+        launcher.write(&file, config.to_string());
+        launcher.write(&format!("{name}/token"), "secret");
+        let mut gateway = launcher.picket(&format!("gateway {options}"));
+        launcher.start(name, gateway.current_dir(launcher.path(name)));
+        let wiring = Wiring::load(&launcher.path(&file)).unwrap();
+        let health = format!("http://{}/healthz", wiring.config.mesh.otlp_http_listen);
+        eventually("the gateway", async || http().get(&health).send().await).await;
+        wiring
+    }
+}
+
+/// Sends a request to the gateway of this configuration, once it listens.
+pub async fn post(to: &Wiring, token: &str, path: &str, body: &Value) -> Response {
+    let url = format!("http://{}{path}", to.config.mesh.otlp_http_listen);
+    let request = || http().post(&url).bearer_auth(token.trim()).json(body);
+    eventually("the gateway listens", async || request().send().await).await
+}
+
+/// Returns the batches that the bus has stored for a cluster.
+pub async fn stored_telemetry(bus: &JetStreamBus, cluster: &str) -> Vec<Delivery> {
+    let all = Subscription {
+        durable: "test".to_owned(),
+        filter: format!("telemetry.{cluster}.>"),
+    };
+    bus.pull(&all, 1_000, 2_000).await.unwrap()
+}
+
+/// Waits until the report of a part names this blind spot.
+pub async fn wait_for_report(bus: &JetStreamBus, part: Part, blind_spot: &str) -> PartReport {
+    let read = async || {
+        let report = String::from_utf8(bus.get(&part.topic(), 0).await.ok()??.value).ok()?;
+        report.contains(blind_spot).then_some(report)
+    };
+    serde_json::from_str(&eventually(blind_spot, read).await).unwrap()
 }
 
 /// Returns text that neither compression nor redaction makes much shorter. Random hex would be masked.
@@ -59,33 +98,21 @@ pub fn log_request(lines: usize) -> Value {
 #[tokio::test]
 #[ignore = "needs nats-server"]
 async fn gateways_store_a_retry_once_and_keep_room_in_a_flood_of_logs() {
-    picket_tls::install();
-    let folder = tempfile::tempdir().unwrap();
-    let nats = picket_nats::server::spawn(&folder.path().join("nats"), 0).unwrap();
-    let gateways = ["a", "b"].map(|name| start_gateway(&folder.path().join(name), &nats.url()));
-    let client = reqwest::Client::new();
-    let post = async |address: &str, request: &Value| {
-        let post = client.post(format!("http://{address}/v1/logs"));
-        post.bearer_auth("secret").json(request).send().await
-    };
+    let run = Gateways::new();
+    let gateways = [run.start("a", "").await, run.start("b", "").await];
+    let send = async |to: &Wiring, logs: &Value| post(to, "secret", "/v1/logs", logs).await;
 
     let request = log_request(1);
-    for (_, address) in &gateways {
-        let answer = eventually("a gateway", async || post(address, &request).await.ok()).await;
-        assert_eq!(answer.status(), StatusCode::OK);
+    for gateway in &gateways {
+        assert_eq!(send(gateway, &request).await.status(), StatusCode::OK);
     }
-    let wiring = Wiring::load(&folder.path().join("a/picket.yaml")).unwrap();
-    let bus = wiring.connect_bus().await.unwrap();
-    let all = Subscription {
-        durable: "test".to_owned(),
-        filter: "telemetry.east.>".to_owned(),
-    };
-    assert_eq!(bus.pull(&all, 10, 1_000).await.unwrap().len(), 1);
+    let bus = gateways[0].connect_bus().await.unwrap();
+    assert_eq!(stored_telemetry(&bus, "east").await.len(), 1);
 
-    for (_, address) in &gateways {
+    for gateway in &gateways {
         let mut answers = 0;
         let refusal = loop {
-            let answer = post(address, &log_request(LINES)).await.unwrap();
+            let answer = send(gateway, &log_request(LINES)).await;
             if answer.status() != StatusCode::OK {
                 break answer;
             }
@@ -103,34 +130,20 @@ async fn gateways_store_a_retry_once_and_keep_room_in_a_flood_of_logs() {
         for record in records.as_array_mut().unwrap() {
             record["attributes"] = reason.clone();
         }
-        let answer = post(&gateways[0].1, &events).await.unwrap();
-        assert_eq!(answer.status(), StatusCode::OK);
+        assert_eq!(send(&gateways[0], &events).await.status(), StatusCode::OK);
     }
-    let report = eventually("the report from which the page learns it", async || {
-        let report = bus.get(&Part::Gateway.topic(), 0).await.ok()??;
-        let report = String::from_utf8(report.value).ok()?;
-        report.contains("bus_full_logs_spans").then_some(report)
-    });
-    let report: PartReport = serde_json::from_str(&report.await).unwrap();
+    let report = wait_for_report(&bus, Part::Gateway, "bus_full_logs_spans").await;
     assert!(report.failure.is_none(), "{report:?}");
 }
 
 #[tokio::test]
 #[ignore = "needs nats-server"]
 async fn only_the_webhook_token_sends_alerts_and_security_events() {
-    picket_tls::install();
-    let folder = tempfile::tempdir().unwrap();
-    let nats = picket_nats::server::spawn(&folder.path().join("nats"), 0).unwrap();
-    let (new, upgraded) = (folder.path().join("new"), folder.path().join("upgraded"));
-    std::fs::create_dir(&new).unwrap();
-    std::fs::write(new.join("token.webhook"), "hook").unwrap();
-    let gateways = [new, upgraded].map(|dir| start_gateway(&dir, &nats.url()));
-    let post = async |address: &str, token: &str, path: &str, body: &Value| {
-        let send = async || {
-            let request = reqwest::Client::new().post(format!("http://{address}{path}"));
-            request.bearer_auth(token).json(body).send().await.ok()
-        };
-        let answer = eventually("a gateway", send).await;
+    let run = Gateways::new();
+    run.launcher.write("new/token.webhook", "hook");
+    let (new, upgraded) = (run.start("new", "").await, run.start("upgraded", "").await);
+    let post = async |to: &Wiring, token: &str, path: &str, body: &Value| {
+        let answer = post(to, token, path, body).await;
         (answer.status().as_u16(), answer.text().await.unwrap())
     };
 
@@ -141,26 +154,23 @@ async fn only_the_webhook_token_sends_alerts_and_security_events() {
     let records = &mut logs["resourceLogs"][0]["scopeLogs"][0]["logRecords"];
     records[0]["body"]["stringValue"] = event.to_string().into();
     records[1]["attributes"] = json!([{"key": "alert.status", "value": {"stringValue": "firing"}}]);
-    for (address, token, may_alert) in [
-        (&gateways[0].1, "secret", false),
-        (&gateways[0].1, "hook", true),
-        (&gateways[1].1, "secret", true),
+    for (gateway, token, may_alert) in [
+        (&new, "secret", false),
+        (&new, "hook", true),
+        (&upgraded, "secret", true),
     ] {
         for (path, body) in [
             ("/alertmanager", &alerts),
             ("/grafana", &alerts),
             ("/falco", &event),
         ] {
-            let (status, why) = post(address, token, path, body).await;
+            let (status, why) = post(gateway, token, path, body).await;
             assert_eq!(status, if may_alert { 200 } else { 401 }, "{token} {path}");
             assert_eq!(why.contains("ingest.token.webhook"), !may_alert, "{why}");
         }
-        let (status, answer) = post(address, token, "/v1/logs", &logs).await;
+        let (status, answer) = post(gateway, token, "/v1/logs", &logs).await;
         assert_eq!(status, 200);
-        assert_eq!(
-            answer.contains("2 alert_needs_webhook_token"),
-            !may_alert,
-            "{answer}"
-        );
+        let has_dropped = answer.contains("2 alert_needs_webhook_token");
+        assert_eq!(has_dropped, !may_alert, "{answer}");
     }
 }

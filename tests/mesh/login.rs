@@ -1,54 +1,19 @@
 //! Tests the command line of a user who has only the dashboard's address.
 
 use crate::cached_packages::PYTHON_SDK;
-use crate::run::{assert_fails, picket, run_successfully};
-use crate::signed_in_run::{HUB, PASSWORD, SignedInRun, signed_in_config};
+use crate::json::text;
+use crate::signed_in_run::{PASSWORD, SignedInRun, signed_in_config};
 use picket_core::access::Role;
-use picket_core::finding::{Finding, FindingSeverity};
 use picket_core::finding_record::FindingRecord;
 use picket_core::ids::AgentKind;
 use picket_core::incident_record::IncidentRecord;
 use picket_core::ports::{Bus as _, Coordinator as _};
 use picket_sign_in::{FIRST_ADMIN_LINK_FILE, api};
+use picket_test_kit::{Run as _, assert_has, assert_lacks, picket, program_path};
 use reqwest::Method;
 use serde_json::{Value, json};
 use std::os::unix::fs::PermissionsExt as _;
 use std::process::Command;
-
-/// Returns a command on the machine of `user`, which has no configuration and no certificate.
-pub fn command(run: &SignedInRun, user: &str, line: &str) -> Command {
-    let mut command = picket();
-    command
-        .env_remove("PICKET_CONFIG")
-        .env_remove("PICKET_URL")
-        .env_remove("PICKET_TOKEN")
-        .env("XDG_CONFIG_HOME", run.path(user))
-        .env("XDG_CACHE_HOME", run.path(user))
-        .args(line.split(' '));
-    command
-}
-
-pub fn print(run: &SignedInRun, user: &str, line: &str) -> String {
-    run_successfully(&mut command(run, user, line))
-}
-
-/// Uses a one-time link, and returns its code.
-async fn set_password(run: &SignedInRun, link: &str) -> String {
-    let (_, code) = link.trim().split_once('#').unwrap();
-    let form = format!("code={code}&password={PASSWORD}&repeated={PASSWORD}");
-    let request = run.request(Method::POST, api::SET_PASSWORD).body(form);
-    let answer = request.send().await.unwrap();
-    assert_eq!(answer.status(), 303, "{}", run.output_text());
-    code.to_owned()
-}
-
-pub fn log_in(run: &SignedInRun, user: &str) {
-    run.write("password", PASSWORD);
-    let password = std::fs::File::open(run.path("password")).unwrap();
-    let line = format!("login {} --user {user}", run.url);
-    let printed = run_successfully(command(run, user, &line).stdin(password));
-    assert!(printed.contains(&format!("as {user} until")), "{printed}");
-}
 
 /// Publishes one incident and one finding in each of the namespaces `shop` and `bank`.
 async fn publish_records_of_two_teams(run: &SignedInRun) {
@@ -59,41 +24,12 @@ async fn publish_records_of_two_teams(run: &SignedInRun) {
         let mut record: IncidentRecord = serde_json::from_str(&text).unwrap();
         record.incident.id = format!("inc-{team}").into();
         (record.incident.opened_at, record.incident.updated_at) = (now, now);
-        let topic = IncidentRecord::topic(&record.incident.id);
-        let value = serde_json::to_vec(&record).unwrap();
-        run.bus.put(&topic, value).await.unwrap();
-        findings.push(FindingRecord {
-            finding: Finding {
-                id: format!("f-{team}"),
-                agent,
-                check: "single-replica".to_owned(),
-                controls: Vec::new(),
-                subject: format!("{team}/Deployment/cart"),
-                container: None,
-                severity: FindingSeverity::Low,
-                summary: "cart has one pod".to_owned(),
-                fix: None,
-                evidence: Vec::new(),
-                monthly_saving_usd: None,
-                paths: Vec::new(),
-                patch: None,
-                rank: None,
-                chain: Vec::new(),
-                is_system: false,
-                part_of: None,
-                brief_fix: None,
-                command: None,
-                idle_pods: None,
-                exception: None,
-            },
-            cluster: "east".into(),
-            first_seen: now,
-            updated_at: now,
-            gone_at: None,
-            accepted: None,
-            episode: None,
-            progress: None,
-        });
+        run.publish(&record).await;
+        findings.push(json!({
+            "id": format!("f-{team}"), "agent": agent, "check": "single-replica", "controls": [],
+            "subject": format!("{team}/Deployment/cart"), "severity": "low", "summary": "cart has one pod",
+            "cluster": "east", "first_seen": now, "updated_at": now,
+        }));
     }
     let topic = format!("{}0", FindingRecord::topic_prefix(&cluster, agent));
     let value = serde_json::to_vec(&findings).unwrap();
@@ -102,59 +38,44 @@ async fn publish_records_of_two_teams(run: &SignedInRun) {
 
 async fn assert_teams_are_apart(run: &SignedInRun) {
     publish_records_of_two_teams(run).await;
-    run.wait_until("the store has both incidents", async || {
-        let listed = command(run, "admin", "incident ls --since 1d")
-            .output()
-            .ok()?;
-        let listed = String::from_utf8(listed.stdout).ok()?;
-        (listed.contains("inc-shop") && listed.contains("inc-bank")).then_some(())
-    })
-    .await;
-    for list in ["incident ls", "incident ls --since 1d", "finding ls --all"] {
-        let line = format!("{list} --json");
-        assert!(print(run, "admin", &line).contains("bank"), "{list}");
-        let shown = print(run, "lee", &line);
-        assert!(shown.contains("shop") && !shown.contains("bank"), "{shown}");
+    let admin = |line: &str| run.as_user("admin", line);
+    let lee = |line: &str| run.as_user("lee", line);
+    for id in ["inc-shop", "inc-bank"] {
+        admin("incident ls --since 1d").eventually_prints(id);
     }
-    assert_fails(
-        &mut command(run, "lee", "incident show inc-bank"),
-        "no incident",
-    );
-    assert_fails(
-        &mut command(run, "lee", "finding show f-bank"),
-        "no finding",
-    );
-    assert_fails(&mut command(run, "lee", "user ls"), "may not manage");
-    assert!(print(run, "admin", "ask any incidents").contains("inc-bank"));
-    let answer = print(run, "lee", "ask --json any incidents");
-    assert!(
-        answer.contains("inc-shop") && !answer.contains("bank"),
-        "{answer}"
-    );
-    print(run, "lee", "savings");
-    print(run, "lee", "incident judge inc-shop --correct");
+    for list in ["incident ls", "incident ls --since 1d", "finding ls --all"] {
+        admin(list).arg("--json").prints("bank");
+        assert_lacks(&lee(list).arg("--json").prints("shop"), &["bank"]);
+    }
+    lee("incident show inc-bank").fails("no incident");
+    lee("finding show f-bank").fails("no finding");
+    lee("user ls").fails("may not manage");
+    admin("ask any incidents").prints("inc-bank");
+    let answer = lee("ask --json any incidents").prints("inc-shop");
+    assert_lacks(&answer, &["bank"]);
+    lee("savings").succeeds();
+    lee("incident judge inc-shop --correct").succeeds();
 }
 
 /// Calls tools of `picket mcp` with the official Python client.
 pub fn call_tools(run: &SignedInRun, token: &str, calls: &[(&str, Value)]) -> Value {
     let mut client = Command::new(PYTHON_SDK.install().unwrap().join("bin/python"));
     client
-        .arg(concat!(
-            env!("CARGO_MANIFEST_DIR"),
-            "/tests/python/mcp_client.py"
-        ))
-        .arg(picket().get_program())
+        .current_dir(env!("CARGO_MANIFEST_DIR"))
+        .arg("tests/python/mcp_client.py")
+        .arg(program_path("picket"))
         .envs([("PICKET_URL", &*run.url), ("PICKET_TOKEN", token)]);
     for (name, arguments) in calls {
         client.arg(name).arg(arguments.to_string());
     }
-    serde_json::from_str(&run_successfully(&mut client)).unwrap()
+    client.json()
 }
 
 /// Lets the official Python client read through `picket mcp`, and returns the token that it used.
 async fn assert_assistant_only_reads(run: &SignedInRun) -> String {
-    assert_fails(&mut command(run, "lee", "mcp"), "can change things");
-    let token = print(run, "lee", "token create assistant --read-only");
+    run.as_user("lee", "mcp").fails("can change things");
+    let mut create = run.as_user("lee", "token create assistant --read-only");
+    let token = create.succeeds();
     let variables = [("PICKET_URL", &*run.url), ("PICKET_TOKEN", token.trim())];
     let calls = ["inc-shop", "inc-bank"].map(|id| ("incident", json!({ "id": id })));
     let answers = call_tools(run, token.trim(), &calls);
@@ -166,7 +87,8 @@ async fn assert_assistant_only_reads(run: &SignedInRun) -> String {
     assert_eq!(own["is_error"], false, "{own}");
     assert!(own["text"].as_str().unwrap().contains("shop/"), "{own}");
     assert_eq!(foreign["is_error"], true, "{foreign}");
-    assert_fails(command(run, "script", "stop").envs(variables), "read-only");
+    let mut stop = run.as_user("script", "stop");
+    stop.envs(variables).fails("read-only");
     let accept = run.request(Method::POST, "/api/cli/accept-incident");
     let accept = accept.bearer_auth(token.trim());
     let refusal = accept.send().await.unwrap().text().await.unwrap();
@@ -179,66 +101,52 @@ async fn assert_assistant_only_reads(run: &SignedInRun) -> String {
 async fn command_line_works_through_the_dashboard_alone() {
     let run = SignedInRun::start(signed_in_config()).await;
     run.grant("service:ci", Role::Operator).await;
-    let file = run.path("sign-in/data/sign_in").join(FIRST_ADMIN_LINK_FILE);
-    let first_link = std::fs::read_to_string(file).unwrap();
-    let mut secrets = vec![PASSWORD.to_owned(), set_password(&run, &first_link).await];
-    log_in(&run, "admin");
+    let admin = |line: &str| run.as_user("admin", line);
+    let first_link = run.read(&format!("sign-in/data/sign_in/{FIRST_ADMIN_LINK_FILE}"));
+    run.set_password(&first_link).await;
+    run.log_in("admin");
     let saved = run.path("admin/picket/login.json");
-    assert_eq!(
-        saved.metadata().unwrap().permissions().mode() & 0o777,
-        0o600
-    );
+    let mode = saved.metadata().unwrap().permissions().mode();
+    assert_eq!(mode & 0o777, 0o600);
 
-    let link = print(&run, "admin", "user add lee");
-    print(
-        &run,
-        "admin",
-        "role grant approver user:lee --namespaces shop",
-    );
-    secrets.push(set_password(&run, &link).await);
-    log_in(&run, "lee");
+    let link = admin("user add lee").succeeds();
+    admin("role grant approver user:lee --namespaces shop").succeeds();
+    run.set_password(&link).await;
+    run.log_in("lee");
     assert_teams_are_apart(&run).await;
-    secrets.push(assert_assistant_only_reads(&run).await);
-    assert_fails(&mut command(&run, "admin", "db status"), "pass --config");
+    let assistant = assert_assistant_only_reads(&run).await;
+    admin("db status").fails("pass --config");
 
-    let token = print(&run, "admin", "token create ci").trim().to_owned();
+    let token = admin("token create ci").succeeds().trim().to_owned();
     let script = |line: &str| {
-        let mut command = command(&run, "script", line);
-        command
-            .env("PICKET_URL", &run.url)
-            .env("PICKET_TOKEN", &token);
+        let mut command = run.as_user("script", line);
+        command.envs([("PICKET_URL", &run.url), ("PICKET_TOKEN", &token)]);
         command
     };
-    run_successfully(&mut script("stop --json"));
-    assert_fails(&mut script("resume"), "refused");
-    run_successfully(&mut run.command(HUB, &["token", "revoke", "ci"]));
-    assert_fails(&mut script("phase show"), "token is not valid");
+    script("stop --json").succeeds();
+    script("resume").fails("refused");
+    run.picket("token revoke ci").succeeds();
+    script("phase show").fails("token is not valid");
     assert_eq!(run.operator.status().await.unwrap().stop.by, "service:ci");
     let activity = run.operator.activity(0).await.unwrap();
     let judged = activity.iter().find(|one| one.kind == "adjudicate");
     assert_eq!(judged.unwrap().by, "user:lee");
 
     let session: Value = serde_json::from_slice(&std::fs::read(&saved).unwrap()).unwrap();
-    let session = session["token"].as_str().unwrap().to_owned();
-    print(&run, "admin", "logout");
+    let session = text(&session["token"]);
+    admin("logout").succeeds();
     assert!(!saved.exists());
-    let request = run.request(Method::GET, api::SESSION).bearer_auth(&session);
+    let request = run.request(Method::GET, api::SESSION).bearer_auth(session);
     assert_eq!(request.send().await.unwrap().status(), 401);
 
-    secrets.extend([token, session]);
-    let mut logs = String::new();
-    for role in ["sign-in", "dashboard", HUB] {
-        for log in std::fs::read_dir(run.path(role).join("logs")).unwrap() {
-            logs += &std::fs::read_to_string(log.unwrap().path()).unwrap();
-        }
-    }
-    assert!(logs.contains(FIRST_ADMIN_LINK_FILE), "{logs}");
-    assert!(!secrets.iter().any(|secret| logs.contains(secret.as_str())));
+    let logs = run.logs(usize::MAX);
+    assert_has(&logs, &[FIRST_ADMIN_LINK_FILE]);
+    assert_lacks(&logs, &[PASSWORD, &assistant, &token, session]);
+    let codes = [&first_link, &link].map(|link| link.trim().split_once('#').unwrap().1);
+    assert_lacks(&logs, &codes);
 }
 
 #[test]
 fn login_refuses_plain_http_to_another_machine() {
-    let mut login = picket();
-    login.args(["login", "http://picket.invalid"]);
-    assert_fails(&mut login, "must start with https://");
+    picket("login http://picket.invalid").fails("must start with https://");
 }

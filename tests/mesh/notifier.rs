@@ -2,25 +2,20 @@
 //! the coordinator is down.
 
 use crate::scripted::ScriptedServers;
-use crate::signed_in_run::{CLUSTER, HUB, SignedInRun, signed_in_config};
-use picket_core::ids::{Principal, ServiceId};
+use crate::signed_in_run::{CLUSTER, SignedInRun, signed_in_config};
+use picket_core::ids::ServiceId;
 use picket_core::pages::ProblemPage;
 use picket_core::severity::Severity;
-
-const FOLDER: &str = "notifier";
+use picket_test_kit::Run as _;
 
 async fn wait_for_text(run: &SignedInRun, file: &str, text: &str) {
-    let path = run.path(FOLDER).join(file);
-    run.wait_until(&format!("{file} has `{text}`"), async || {
-        let found = std::fs::read_to_string(&path).ok()?;
-        found.contains(text).then_some(())
-    })
-    .await;
+    let has_text = async || run.read(&format!("notifier/{file}")).contains(text);
+    run.until(&format!("{file} has `{text}`"), has_text).await;
 }
 
-async fn start_notifier(run: &mut SignedInRun, process: &str, expected: &str) {
-    run.start_apart(&Principal::Notifier, process);
-    wait_for_text(run, &format!("logs/{process}.log"), expected).await;
+async fn start_notifier(run: &SignedInRun, process: &str, expected: &str) {
+    run.start_apart("notifier", process);
+    wait_for_text(run, &format!("{process}.log"), expected).await;
 }
 
 /// Publishes a page as an observer does, and waits until a notifier has sent and recorded it.
@@ -45,39 +40,31 @@ async fn page(run: &SignedInRun, workload: &str) {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs nats-server"]
 async fn pages_survive_failover_and_loss_of_quorum() {
-    let (servers, slack) = ScriptedServers::start().await;
+    let servers = ScriptedServers::start().await;
     let mut config = signed_in_config();
     // The dashboard gets this key too, and must send nothing.
-    config.orchestration.chatops.slack_webhook = format!("http://{slack}/slack");
-    let mut run = SignedInRun::start(config).await;
-    start_notifier(&mut run, "first", "is elected").await;
-    start_notifier(&mut run, "second", "standing by").await;
+    config.orchestration.chatops.slack_webhook = servers.slack_url();
+    let run = SignedInRun::start(config).await;
+    start_notifier(&run, "first", "is elected").await;
+    start_notifier(&run, "second", "standing by").await;
     page(&run, "basket").await;
-    run.wait_until("the report counts the page", async || {
-        let arguments = ["report", "--namespace", "shop", "--csv"];
-        let csv = String::from_utf8(run.command(HUB, &arguments).output().ok()?.stdout).ok()?;
-        let counted = format!("workloads,{CLUSTER}/shop/basket,pages,1,");
-        (csv.contains(&counted) && csv.contains("receivers,default/slack,pages,")).then_some(())
-    })
-    .await;
+    let mut report = run.picket("report --namespace shop --csv");
+    report.eventually_prints(&format!("workloads,{CLUSTER}/shop/basket,pages,1,"));
+    report.eventually_prints("receivers,default/slack,pages,");
 
-    run.sigkill(FOLDER, "first");
+    run.kill("notifier/first");
     page(&run, "catalogue").await;
-    wait_for_text(&run, "logs/second.log", "is elected").await;
-    run.wait_until("the report shows a gap", async || {
-        let csv = run.command(HUB, &["report", "--csv"]).output().ok()?.stdout;
-        let csv = String::from_utf8(csv).ok()?;
-        csv.contains("A notifier was interrupted").then_some(())
-    })
-    .await;
+    wait_for_text(&run, "second.log", "is elected").await;
+    run.picket("report --csv")
+        .eventually_prints("A notifier was interrupted");
 
-    start_notifier(&mut run, "third", "standing by").await;
-    run.sigkill(HUB, "coordinator");
+    start_notifier(&run, "third", "standing by").await;
+    run.kill("coordinator");
     page(&run, "invoices").await;
-    run.sigkill(FOLDER, "second");
+    run.kill("notifier/second");
     page(&run, "shipping").await;
 
-    let messages = servers.lock_state().slack.clone();
+    let messages = servers.slack_messages().await;
     let count = |workload: &str| messages.iter().filter(|one| one.contains(workload)).count();
     assert_eq!(["basket", "catalogue"].map(count), [1, 1], "{messages:?}");
     // Without a quorum, a duplicate is allowed.

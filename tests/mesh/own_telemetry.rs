@@ -1,6 +1,6 @@
 //! Tests `observability.otel_endpoint`.
 
-use crate::scripted::ScriptedServers;
+use crate::collector::Collector;
 use opentelemetry_proto::tonic::metrics::v1::{metric::Data, number_data_point::Value};
 use picket_adapters::clock::wall_clock;
 use picket_core::config::Config;
@@ -26,11 +26,8 @@ fn refuses_own_gateway_and_malformed_addresses() {
         let mut config = Config::default();
         config.observability.otel_endpoint = endpoint.into();
         config.mesh.otlp_grpc_listen = listener.into();
-        assert_eq!(
-            config.problems().len(),
-            usize::from(is_refused),
-            "{endpoint}"
-        );
+        let problems = config.problems().len();
+        assert_eq!(problems, usize::from(is_refused), "{endpoint}");
     }
 }
 
@@ -52,24 +49,20 @@ fn record_metric_and_spans(exporter: &Exporter, spans: usize) {
 
 #[tokio::test]
 async fn collector_outage_drops_only_spans_over_the_queue_limit() {
-    let (servers, address) = ScriptedServers::start().await;
-    let exporter = Exporter::new(&address.to_string(), "picket-agent").unwrap();
-    servers.lock_state().is_collector_down = true;
+    let (collector, address) = Collector::start().await;
+    let exporter = Exporter::new(&address, "picket-agent").unwrap();
+    collector.state().is_down = true;
     record_metric_and_spans(&exporter, 10);
     exporter.export().await.unwrap_err();
     record_metric_and_spans(&exporter, 2041);
-    servers.lock_state().is_collector_down = false;
+    collector.state().is_down = false;
     exporter.export().await.unwrap();
     exporter.export().await.unwrap();
 
-    assert_eq!(servers.spans().len(), 2048);
-    let sent = servers.lock_state().metrics.resource_metrics.pop().unwrap();
-    let data = Vec::from_iter(
-        sent.scope_metrics[0]
-            .metrics
-            .iter()
-            .flat_map(|one| &one.data),
-    );
+    assert_eq!(collector.spans().len(), 2048);
+    let sent = collector.state().metrics.resource_metrics.pop().unwrap();
+    let metrics = sent.scope_metrics[0].metrics.iter();
+    let data: Vec<_> = metrics.flat_map(|metric| &metric.data).collect();
     let [Data::Sum(dropped), Data::Histogram(seconds)] = data[..] else {
         panic!("{data:?}")
     };
@@ -84,18 +77,18 @@ async fn collector_outage_drops_only_spans_over_the_queue_limit() {
 
 #[tokio::test]
 async fn gateway_ignores_own_telemetry_that_a_collector_forwards() {
-    let (servers, address) = ScriptedServers::start().await;
-    let exporter = Exporter::new(&address.to_string(), "picket-agent").unwrap();
+    let (collector, address) = Collector::start().await;
+    let exporter = Exporter::new(&address, "picket-agent").unwrap();
     record_metric_and_spans(&exporter, 1);
     exporter.export().await.unwrap();
     let batches = || {
-        let (script, cluster) = (servers.lock_state(), "east".into());
+        let (script, cluster) = (collector.state(), "east".into());
         let (traces, _) = normalise_traces(&script.traces, &cluster, wall_clock());
         let (metrics, _) = normalise_metrics(&script.metrics, &cluster, wall_clock());
         (traces.len(), metrics.len())
     };
     assert_eq!(batches(), (0, 0));
-    servers.lock_state().traces.resource_spans[0].resource = None;
-    servers.lock_state().metrics.resource_metrics[0].resource = None;
+    collector.state().traces.resource_spans[0].resource = None;
+    collector.state().metrics.resource_metrics[0].resource = None;
     assert_eq!(batches(), (1, 1));
 }

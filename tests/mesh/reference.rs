@@ -1,7 +1,9 @@
 //! Tests how a mesh with the reference configuration handles one fault.
 
+use crate::json::find;
+use crate::mesh_run::FIRST_FAULT_AFTER_S;
 use crate::reference_run::{REFERENCE_CONFIG, ReferenceRun};
-use crate::run::{assert_fails, run_successfully};
+use crate::scripted::http;
 use picket_core::coordination::{self, Answer, LedgerEntry};
 use picket_core::ids::{AgentKind, Principal};
 use picket_core::incident::IncidentStatus;
@@ -9,9 +11,9 @@ use picket_core::incident_record::IncidentRecord;
 use picket_core::investigation::Investigation;
 use picket_core::ledger::EntryState;
 use picket_core::phase::Phase;
-use picket_core::ports::{Bus as _, Coordinator as _};
+use picket_core::ports::Coordinator as _;
+use picket_test_kit::{Run as _, assert_has, command};
 use serde_json::Value;
-use std::process::Command;
 
 #[test]
 fn every_reference_config_key_is_documented() {
@@ -22,45 +24,38 @@ fn every_reference_config_key_is_documented() {
             });
         }
         let start = format!("| `{}` |", &key[1..]);
-        assert!(
-            table
-                .lines()
-                .any(|row| row.starts_with(&start) && row.ends_with(". |")),
-            "{key}"
-        );
+        let is_its_row = |row: &str| row.starts_with(&start) && row.ends_with(". |");
+        assert!(table.lines().any(is_its_row), "{key}");
     }
-    assert_documented(
-        &picket_core::config::render_reference_page(),
-        "",
-        &serde_saphyr::from_str(REFERENCE_CONFIG).unwrap(),
-    );
+    let config = serde_saphyr::from_str(REFERENCE_CONFIG).unwrap();
+    assert_documented(&picket_core::config::render_reference_page(), "", &config);
 }
 
 /// Starts a mesh, and a cluster in which a service soon runs out of memory.
 async fn start_with_oom_fault(reference: &str) -> ReferenceRun {
-    let mut run = ReferenceRun::start_with(reference).await;
-    run.start_role(&["agent"]);
+    let run = ReferenceRun::start(reference).await;
+    run.start_role("agent");
     // By default, Picket watches a new cluster for five minutes before it accepts a proposal.
-    let mut policy = run.run_json_command(&["policy", "show"]);
+    let mut policy = run.picket("policy show --json").json();
     policy["limits"]["warmup_ms"] = 0.into();
-    run.write("policy.json", &policy.to_string());
-    run.run_json_command(&["policy", "set", "policy.json"]);
+    run.write("policy.json", policy.to_string());
+    run.picket("policy set policy.json --json").json();
     // After two promotions, only `current_phase` in the configuration limits the agent's phase.
-    run.run_json_command(&["phase", "promote", "sre"]);
-    run.run_json_command(&["phase", "promote", "sre"]);
+    run.picket("phase promote sre --json").json();
+    run.picket("phase promote sre --json").json();
     let runbook = "# Recommendations is OOMKilled\nIf its container runs out of memory, ask Ann.\n";
     run.write("team/oom.md", runbook);
-    run.run_json_command(&["kb", "add", "team"]);
-    run.start_cluster().await;
+    run.picket("kb add team --json").json();
+    run.start_cluster(FIRST_FAULT_AFTER_S).await;
     run
 }
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs nats-server, pgvector, redis"]
 async fn observe_phase_records_the_decision() {
-    let mut run = start_with_oom_fault(REFERENCE_CONFIG).await;
+    let run = start_with_oom_fault(REFERENCE_CONFIG).await;
     let shadowed = assert_decision_is_stored(&run).await;
-    dashboard_applies_new_phase(&mut run).await;
+    dashboard_applies_new_phase(&run).await;
     assert_savings_show_the_estimate(&run, &shadowed).await;
 }
 
@@ -68,18 +63,15 @@ async fn observe_phase_records_the_decision() {
 #[ignore = "needs nats-server, pgvector, redis"]
 async fn assist_phase_acts_after_approval_despite_a_retired_model() {
     let run = start_with_oom_fault(&with_assist_phase(REFERENCE_CONFIG)).await;
-    run.servers.lock_state().is_claude_retired = true;
+    run.servers.retire_claude().await;
     let waiting = assert_assist_phase_asks_for_approval(&run).await;
     assert_approval_applies_the_change(&run, &waiting).await;
     collector_has_the_trace_and_metrics(&run).await;
     assert_dashboard_is_marked_as_sandbox(&run).await;
-    run.run_json_command(&["support-bundle", "bundle.json"]);
-    let bundle = std::fs::read_to_string(run.path("bundle.json")).unwrap();
-    assert!(bundle.contains(waiting.id.as_str()), "{bundle}");
-    assert_fails(
-        &mut run.command(&["cluster", "remove", "sandbox-west"]),
-        "sandbox-west",
-    );
+    run.picket("support-bundle bundle.json --json").json();
+    assert_has(&run.read("bundle.json"), &[waiting.id.as_str()]);
+    let mut remove = run.picket("cluster remove sandbox-west");
+    remove.fails("sandbox-west");
 }
 
 /// The FinOps agent needs a day of data for a finding, so the test submits a proposal with its
@@ -89,13 +81,10 @@ async fn assert_savings_show_the_estimate(run: &ReferenceRun, template: &LedgerE
     let mut proposal = Box::new(template.proposal.clone());
     proposal.agent = AgentKind::FinOps;
     proposal.monthly_saving_usd = Some(12.5);
-    let agent = run
-        .wiring
-        .coordinator_client(&Principal::Agent(AgentKind::FinOps))
-        .unwrap();
-    let answer = agent
-        .submit("waste".into(), coordination::Command::Propose { proposal })
-        .await;
+    let finops = Principal::Agent(AgentKind::FinOps);
+    let agent = run.wiring.coordinator_client(&finops).unwrap();
+    let propose = coordination::Command::Propose { proposal };
+    let answer = agent.submit("waste".into(), propose).await;
     let Ok(Answer::Decided { entry, .. }) = answer else {
         panic!("{answer:?}")
     };
@@ -103,39 +92,26 @@ async fn assert_savings_show_the_estimate(run: &ReferenceRun, template: &LedgerE
     record.incident.id = "waste".into();
     record.incident.agent = AgentKind::FinOps;
     record.incident.status = IncidentStatus::Open;
-    let topic = IncidentRecord::topic(&record.incident.id);
-    run.bus
-        .put(&topic, serde_json::to_vec(&record).unwrap())
-        .await
-        .unwrap();
-    assert_eq!(
-        run.run_json_command(&["savings"])["monthly_saving_usd"],
-        12.5
-    );
+    run.publish(&record).await;
+    let savings = run.picket("savings --json").json();
+    assert_eq!(savings["monthly_saving_usd"], 12.5);
 }
 
 /// Waits for an entry of the SRE agent that has been in this state.
 async fn wait_for_entry_in_state(run: &ReferenceRun, state: EntryState) -> LedgerEntry {
-    run.wait_until(&format!("an entry is {state:?}"), async || {
-        let mut entries = run.operator.entries(50).await.ok()?.into_iter();
-        entries.find(|entry| {
-            entry.proposal.agent == AgentKind::Sre
-                && entry.history.iter().any(|step| step.1 == state)
-        })
-    })
-    .await
+    let is_wanted = |entry: &LedgerEntry| {
+        entry.proposal.agent == AgentKind::Sre && entry.history.iter().any(|step| step.1 == state)
+    };
+    run.entry(&format!("{state:?}"), &is_wanted).await
 }
 
 async fn incident_of(run: &ReferenceRun, entry: &LedgerEntry) -> IncidentRecord {
-    run.wait_until("the incident names its entry", async || {
-        let mut records = run.incidents().await.into_iter();
-        records.find(|record| record.entry.as_ref() == Some(&entry.id))
-    })
-    .await
+    let names_it = |record: &IncidentRecord| record.entry.as_ref() == Some(&entry.id);
+    run.incident("an incident names the entry", &names_it).await
 }
 
 async fn investigation_of(run: &ReferenceRun, entry: &LedgerEntry) -> Investigation {
-    run.wait_until("the investigation ends", async || {
+    run.until("the investigation ends", async || {
         let topic = picket_core::topics::INVESTIGATION.at(&entry.proposal.incident);
         let found = topic.get_new(&run.bus, &mut 0).await.ok()??.investigation;
         (found.end != picket_core::investigation::InvestigationEnd::Running).then_some(found)
@@ -148,27 +124,16 @@ async fn assert_decision_is_stored(run: &ReferenceRun) -> LedgerEntry {
     let diagnosis = incident_of(run, &entry).await.diagnosis.unwrap();
     let first = investigation_of(run, &entry).await;
     let second = first.second.as_deref().unwrap();
-    assert_eq!(
-        [&first.model, &second.model],
-        ["claude-3-5-sonnet", "gpt-4o"]
-    );
+    assert_eq!(first.model, "claude-3-5-sonnet");
+    assert_eq!(second.model, "gpt-4o");
     assert!(first.conclusion.is_some() && first.dissent().is_none());
-    let evidence = diagnosis.evidence;
-    assert!(
-        evidence
-            .iter()
-            .any(|one| one.text == "Recommendations is OOMKilled"),
-        "{evidence:?}"
-    );
-    run.wait_until("PostgreSQL has the decision", async || {
-        let report = run.run_json_command(&["shadow", "report", "--since", "1d"]);
-        report["acts"]
-            .as_array()?
-            .iter()
-            .any(|act| act["id"] == entry.id.as_str())
-            .then_some(())
-    })
-    .await;
+    let cited: Vec<_> = diagnosis.evidence.iter().map(|fact| &*fact.text).collect();
+    assert!(cited.contains(&"Recommendations is OOMKilled"), "{cited:?}");
+    let is_stored = async || {
+        let report = run.picket("shadow report --since 1d --json").json();
+        find(&report["acts"], "/id", entry.id.as_str()).is_some()
+    };
+    run.until("PostgreSQL has the decision", is_stored).await;
     entry
 }
 
@@ -176,20 +141,15 @@ fn with_assist_phase(config: &str) -> String {
     config.replace("\"observe\"", "\"assist\"")
 }
 
-async fn dashboard_applies_new_phase(run: &mut ReferenceRun) {
-    let config = std::fs::read_to_string(run.path("picket.yaml")).unwrap();
-    run.write("picket.yaml", &with_assist_phase(&config));
-    run.restart("dashboard").await;
-    run.wait_until("the policy has the new cap", async || {
-        let highest = run
-            .operator
-            .policy()
-            .await
-            .ok()?
-            .highest_phase(AgentKind::Sre);
-        (highest == Phase::Assist).then_some(())
-    })
-    .await;
+async fn dashboard_applies_new_phase(run: &ReferenceRun) {
+    run.write("picket.yaml", with_assist_phase(&run.read("picket.yaml")));
+    run.kill("dashboard");
+    run.start_role("dashboard");
+    let has_cap = async || {
+        let policy = run.operator.policy().await;
+        policy.is_ok_and(|policy| policy.highest_phase(AgentKind::Sre) == Phase::Assist)
+    };
+    run.until("the policy has the new cap", has_cap).await;
     let phases = run.operator.status().await.unwrap().phases;
     assert_eq!(phases[&AgentKind::Sre].state.phase, Phase::Autonomous);
 }
@@ -198,78 +158,44 @@ async fn assert_assist_phase_asks_for_approval(run: &ReferenceRun) -> LedgerEntr
     let entry = wait_for_entry_in_state(run, EntryState::AwaitingApproval).await;
     let retired = investigation_of(run, &entry).await.end.to_string();
     assert!(retired.contains("it serves claude-sonnet-4-5"), "{retired}");
-    let question = run.wait_until("Slack has the question", async || {
-        let messages = run.servers.lock_state().slack.clone();
-        messages
-            .into_iter()
-            .find(|message| message.contains(entry.id.as_str()))
+    let (id, incident) = (entry.id.as_str(), entry.proposal.incident.as_str());
+    let question = run.until("Slack has the question", async || {
+        let mut messages = run.servers.slack_messages().await.into_iter();
+        messages.find(|message| message.contains(id))
     });
-    assert!(question.await.contains("sandbox-east"));
-    let top = run_successfully(&mut run.command(&["top"]));
-    for expected in [
-        "sre in assist",
-        entry.id.as_str(),
-        entry.proposal.incident.as_str(),
-    ] {
-        assert!(top.contains(expected), "{top}");
-    }
+    assert_has(&question.await, &["sandbox-east"]);
+    assert_has(&run.picket("top").prints("sre in assist"), &[id, incident]);
     entry
 }
 
 async fn assert_approval_applies_the_change(run: &ReferenceRun, entry: &LedgerEntry) {
     // The second model warns against it.
-    run.run_json_command(&["approve", entry.id.as_str(), "--yes"]);
-    assert_eq!(
-        wait_for_entry_in_state(run, EntryState::Observing).await.id,
-        entry.id
-    );
-    let port = run.redis.port(0).to_string();
-    let calls =
-        run_successfully(Command::new("redis-cli").args(["-p", &port, "info", "commandstats"]));
-    assert!(calls.contains("cmdstat_set:"), "no lock was taken: {calls}");
+    run.picket(&format!("approve {} --yes --json", entry.id))
+        .json();
+    let observed = wait_for_entry_in_state(run, EntryState::Observing).await;
+    assert_eq!(observed.id, entry.id);
+    // The actuator has taken its lock.
+    let statistics = format!("-p {} info commandstats", run.redis_port);
+    command("redis-cli", &statistics).prints("cmdstat_set:");
 }
 
 async fn collector_has_the_trace_and_metrics(run: &ReferenceRun) {
-    run.wait_until(
-        "the actuator's span is a child of the agent's",
-        async || {
-            let spans = run.servers.spans();
-            let claim = spans.iter().find(|span| span.name == "claim")?;
-            let parent = spans
-                .iter()
-                .find(|span| span.span_id == claim.parent_span_id)?;
-            (parent.name == "propose" && parent.trace_id == claim.trace_id).then_some(())
-        },
-    )
-    .await;
-    assert!(
-        run.servers
-            .spans()
-            .iter()
-            .any(|span| span.name == "diagnose")
-    );
-    let metrics = format!("{:?}", run.servers.lock_state().metrics);
-    for role in [
-        "gateway",
-        "observer",
-        "agent",
-        "coordinator",
-        "actuator",
-        "dashboard",
-    ] {
+    let is_linked = async || {
+        let spans = run.collector.spans();
+        let claim = spans.iter().find(|span| span.name == "claim")?;
+        let parent = spans.iter().find(|s| s.span_id == claim.parent_span_id)?;
+        (parent.name == "propose" && parent.trace_id == claim.trace_id).then_some(spans.clone())
+    };
+    let spans = run.until("the claim follows the proposal", is_linked).await;
+    assert!(spans.iter().any(|span| span.name == "diagnose"));
+    let metrics = format!("{:?}", run.collector.state().metrics);
+    for role in "gateway observer agent coordinator actuator dashboard".split(' ') {
         assert!(metrics.contains(&format!("picket-{role}")), "{role}");
     }
 }
 
 async fn assert_dashboard_is_marked_as_sandbox(run: &ReferenceRun) {
-    let client = picket_http::client().no_proxy().build().unwrap();
-    let request = client.get(format!(
-        "http://{}/",
-        run.wiring.config.mesh.dashboard_listen
-    ));
-    let page = request.send().await.unwrap().text().await.unwrap();
-    assert!(
-        page.contains("<title>Sandbox") && page.contains("\"sandbox\">Sandbox"),
-        "{page}"
-    );
+    let url = format!("http://{}/", run.wiring.config.mesh.dashboard_listen);
+    let page = http().get(url).send().await.unwrap().text().await.unwrap();
+    assert_has(&page, &["<title>Sandbox", "\"sandbox\">Sandbox"]);
 }

@@ -1,27 +1,19 @@
 //! Runs `picket replay` on files and on a real Prometheus.
 
-use crate::run::{free_port, picket};
+use crate::json::{column, items};
+use crate::prometheus::start_prometheus;
+use crate::up_run::kubeconfig;
+use picket_adapters::clock::wall_clock;
+use picket_test_kit::{Launcher, Run as _, assert_has, assert_lacks, free_address, picket};
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::path::Path;
-use std::process::Stdio;
-use std::time::Duration;
-use tokio::io::{AsyncBufReadExt as _, BufReader};
+use std::process::Command;
 
 fn assert_data_set_replays(set: &str) {
     let data = Path::new(&std::env::var_os("PICKET_DATA").expect("PICKET_DATA is set")).join(set);
-    let out = picket()
-        .arg("replay")
-        .arg(&data)
-        .args(["--speed", "200000", "--seconds", "15", "--json"])
-        .output()
-        .unwrap();
-    assert!(
-        out.status.success(),
-        "{}",
-        String::from_utf8_lossy(&out.stderr)
-    );
-    let found: serde_json::Value = serde_json::from_slice(&out.stdout).unwrap();
+    let mut replay = picket("replay --speed 200000 --seconds 15 --json");
+    let found = replay.arg(data).json();
     assert!(found["points"].as_u64().unwrap() > 1000, "{found}");
     assert_eq!(
         found["permitted"], 0,
@@ -32,8 +24,7 @@ fn assert_data_set_replays(set: &str) {
 /// Replays a file written by the Collector's file exporter.
 #[test]
 fn replays_otlp_file_and_reports_damaged_line() {
-    let folder = tempfile::tempdir().unwrap();
-    let file = folder.path().join("export.jsonl");
+    let folder = Launcher::default();
     let request = |second: u64, value: u64| {
         let point = json!({"timeUnixNano": (1_796_115_600 + second).to_string() + "000000000", "asInt": value.to_string()});
         let metric = json!({"name": "queue.length", "gauge": {"dataPoints": [point]}});
@@ -41,38 +32,14 @@ fn replays_otlp_file_and_reports_damaged_line() {
             json!({"attributes": [{"key": "service.name", "value": {"stringValue": "cart"}}]});
         json!({"resourceMetrics": [{"resource": resource, "scopeMetrics": [{"metrics": [metric]}]}]}).to_string()
     };
-    let play = || {
-        picket()
-            .arg("replay")
-            .arg(&file)
-            .arg("--json")
-            .output()
-            .unwrap()
-    };
-    std::fs::write(&file, format!("{}\n{}\n", request(0, 7), request(60, 8))).unwrap();
-    let out = play();
-    assert!(
-        out.status.success(),
-        "{}",
-        String::from_utf8_lossy(&out.stderr)
-    );
-    let found: Value = serde_json::from_slice(&out.stdout).unwrap();
-    assert_eq!(
-        (&found["recordings"], &found["moments"], &found["points"]),
-        (&1.into(), &2.into(), &2.into())
-    );
-    std::fs::write(
-        &file,
-        format!("{}\n{}\n", request(0, 7), &request(60, 8)[..40]),
-    )
-    .unwrap();
-    let printed = play();
-    assert!(!printed.status.success());
-    assert!(
-        String::from_utf8_lossy(&printed.stderr).contains("export.jsonl, line 2: "),
-        "{}",
-        String::from_utf8_lossy(&printed.stderr)
-    );
+    let (first, second) = (request(0, 7), request(60, 8));
+    let mut replay = folder.bare_picket("replay export.jsonl --json");
+    folder.write("export.jsonl", format!("{first}\n{second}\n"));
+    let found = replay.json();
+    let counts = ["recordings", "moments", "points"].map(|key| &found[key]);
+    assert_eq!(counts, [1, 2, 2]);
+    folder.write("export.jsonl", format!("{first}\n{}\n", &second[..40]));
+    replay.fails("export.jsonl, line 2: ");
 }
 
 #[test]
@@ -87,20 +54,13 @@ fn replays_petshop_data_set() {
     assert_data_set_replays("petshop/dataset.tar.xz");
 }
 
-fn assert_fails(arguments: &[&str], code: i32, text: &str) {
-    let out = picket().arg("replay").args(arguments).output().unwrap();
-    let said = String::from_utf8_lossy(&out.stderr);
-    assert_eq!(out.status.code(), Some(code), "{arguments:?}: {said}");
-    assert!(said.contains(text), "{arguments:?}: {said}");
-}
-
 #[test]
 fn explains_wrong_options() {
-    assert_fails(&[], 2, "--prometheus");
-    assert_fails(&["file", "--speed", "0"], 2, "above 0");
-    assert_fails(&["--prometheus", "x", "--since", "0d"], 2, "from 1m to 90d");
-    assert_fails(&["--prometheus", "x"], 1, "--prometheus: invalid URL");
-    assert_fails(&["http://x"], 1, "put --prometheus before");
+    picket("replay").exits(2, "--prometheus");
+    picket("replay file --speed 0").exits(2, "above 0");
+    picket("replay --prometheus x --since 0d").exits(2, "from 1m to 90d");
+    picket("replay --prometheus x").fails("--prometheus: invalid URL");
+    picket("replay http://x").fails("put --prometheus before");
 }
 
 /// Returns three hours in which `cart` fails every request for ten minutes from minute 60 on, and
@@ -140,63 +100,46 @@ fn three_hours(start_s: i64) -> String {
     lines.concat() + "# EOF\n"
 }
 
-/// Starts a server with these series, which are in the OpenMetrics format. Returns it and its URL.
-async fn start_prometheus(folder: &Path, series: &str) -> (tokio::process::Child, String) {
-    std::fs::write(folder.join("past"), series).unwrap();
-    let address = format!("127.0.0.1:{}", free_port());
-    let script = "promtool tsdb create-blocks-from openmetrics past data && \
-                  exec prometheus --config.file=/dev/null --storage.tsdb.path=data --web.listen-address=$0";
-    let mut server = tokio::process::Command::new("sh")
-        .args(["-c", script, &address])
-        .current_dir(folder)
-        .stderr(Stdio::piped())
-        .kill_on_drop(true)
-        .spawn()
-        .unwrap();
-    let mut log = BufReader::new(server.stderr.take().unwrap()).lines();
-    let mut line = String::new();
-    while !line.contains("ready to receive web requests") {
-        let next = tokio::time::timeout(Duration::from_secs(60), log.next_line());
-        line = next.await.unwrap().unwrap().expect(&line);
+/// A real Prometheus with series of the last hours.
+struct Past {
+    launcher: Launcher,
+    address: String,
+    start_s: i64,
+}
+
+impl Past {
+    /// `series` gets the time of the start, and returns the OpenMetrics format.
+    async fn of_hours(hours: i64, series: impl Fn(i64) -> String) -> Self {
+        let start_s = (wall_clock().0 / 60_000 - 60 * hours) * 60;
+        let (launcher, address) = (Launcher::default(), free_address());
+        start_prometheus(&launcher, &address, &series(start_s), &json!({})).await;
+        Self {
+            launcher,
+            address,
+            start_s,
+        }
     }
-    // The server would die of a closed pipe.
-    tokio::spawn(async move { while let Ok(Some(_)) = log.next_line().await {} });
-    (server, format!("http://{address}"))
+
+    fn replay(&self, options: &str) -> Command {
+        let line = format!("replay --prometheus http://{} {options}", self.address);
+        self.launcher.bare_picket(&line)
+    }
 }
 
 #[tokio::test]
 #[ignore = "needs prometheus"]
 async fn lists_past_incidents_beside_alerts_and_compares_a_policy() {
-    let folder = tempfile::tempdir().unwrap();
-    let start_s = (picket_adapters::clock::wall_clock().0 / 60_000 - 180) * 60;
-    let (_server, url) = start_prometheus(folder.path(), &three_hours(start_s)).await;
-    let guide = include_str!("../../docs/guides/replay.md");
-    let example = guide
-        .split("```")
-        .find_map(|part| part.strip_prefix("yaml"));
-    let policy = folder.path().join("policy");
-    std::fs::write(&policy, example.unwrap().replace("0.5", "0.1")).unwrap();
-    let replay = |more: &[&str]| {
-        let all = ["replay", "--prometheus", &url, "--since", "6h"];
-        let out = picket().args(all).args(more).output().unwrap();
-        assert!(out.status.success(), "{out:?}");
-        String::from_utf8(out.stdout).unwrap()
-    };
+    let past = Past::of_hours(3, three_hours).await;
+    let mut blocks = include_str!("../../docs/guides/replay.md").split("```");
+    let example = blocks.find_map(|part| part.strip_prefix("yaml")).unwrap();
+    past.launcher.write("policy", example.replace("0.5", "0.1"));
 
-    let found = replay(&["--json", "--policy", policy.to_str().unwrap()]);
-    let found: Value = serde_json::from_str(&found).unwrap();
-    let column = |list: &str, key: &str| {
-        let rows = found[list].as_array().unwrap().iter();
-        Value::from_iter(rows.map(|row| row[key].clone()))
-    };
+    let found = past.replay("--since 6h --json --policy policy").json();
+    let column = |list: &str, key: &str| column(&found[list], key);
     let outage = &found["incidents"][0];
+    assert_eq!([&found["services"], &found["pages"]], [3, 1], "{found:#}");
+    assert_eq!(found["without_requests"], json!(["shop/StatefulSet/db"]));
     for (seen, expected) in [
-        (found["services"].clone(), json!(3)),
-        (found["pages"].clone(), json!(1)),
-        (
-            found["without_requests"].clone(),
-            json!(["shop/StatefulSet/db"]),
-        ),
         (column("incidents", "service"), json!(["shop/cart"])),
         (column("incidents", "paged"), json!([true])),
         (column("incidents", "resolved"), json!([true])),
@@ -207,47 +150,39 @@ async fn lists_past_incidents_beside_alerts_and_compares_a_policy() {
     ] {
         assert_eq!(seen, expected, "{found:#}");
     }
-    let after_s = outage["opened_at"].as_i64().unwrap() - start_s - 3_600;
+    let after_s = outage["opened_at"].as_i64().unwrap() - past.start_s - 3_600;
     assert!((0..=120).contains(&after_s), "{after_s}");
 
-    let text = replay(&["--namespace", "shop", "typo"]);
-    assert!(text.contains("in the namespace typo"), "{text}");
-    for part in ["1 incident, 1 page", "your alerts: Errors", "longest gap"] {
-        assert!(text.contains(part), "{text}");
-    }
-    std::fs::write(&policy, example.unwrap().replace("detection_", "")).unwrap();
-    let misspelt = ["--prometheus", &url, "--policy", policy.to_str().unwrap()];
-    assert_fails(&misspelt, 1, "is unknown");
-    let nothing = ["--prometheus", &url, "--namespace", "other"];
-    assert_fails(&nothing, 1, "no metrics of workloads");
+    let mut replay = past.replay("--since 6h --namespace shop typo");
+    let parts = ["1 incident, 1 page", "your alerts: Errors", "longest gap"];
+    assert_has(&replay.prints("in the namespace typo"), &parts);
+    let misspelt = example.replace("detection_", "");
+    past.launcher.write("policy", misspelt);
+    past.replay("--policy policy").fails("is unknown");
+    let mut nothing = past.replay("--namespace other");
+    nothing.fails("no metrics of workloads");
 }
 
 /// Returns the series of a case's `traffic.json`, scraped every 30 s from `start_s` on.
 fn series_of_traffic(traffic: &Value, start_s: i64) -> String {
-    let list = |value: &Value| value.as_array().unwrap().clone();
     let number = |value: &Value| value.as_f64().unwrap();
     let mut series: BTreeMap<String, String> = BTreeMap::new();
     for (service, loads) in traffic["services"].as_object().unwrap() {
         for step in 0..120 * traffic["hours"].as_i64().unwrap() {
             // The number of requests so far, by their duration.
-            let served = Vec::from_iter(list(loads).iter().map(|load| {
-                let minutes = list(&load["minutes"]).into_iter().map(|period| {
+            let served = Vec::from_iter(items(loads).iter().map(|load| {
+                let minutes = items(&load["minutes"]).iter().map(|period| {
                     let (from, until) = (number(&period[0]), number(&period[1]));
                     (step as f64 / 2.0).clamp(from, until) - from
                 });
-                (
-                    number(&load["seconds"]),
-                    minutes.sum::<f64>() * number(&load["a_minute"]),
-                )
+                let count = minutes.sum::<f64>() * number(&load["a_minute"]);
+                (number(&load["seconds"]), count)
             }));
             let up_to = |bound: f64| {
-                served
-                    .iter()
-                    .filter(|(s, _)| *s <= bound)
-                    .map(|(_, count)| count)
-                    .sum::<f64>()
+                let within = served.iter().filter(|(seconds, _)| *seconds <= bound);
+                within.map(|(_, count)| count).sum::<f64>()
             };
-            for metric in list(&traffic["metrics"]) {
+            for metric in items(&traffic["metrics"]) {
                 let mut labels =
                     format!(r#"namespace="shop",pod="{service}-7d4b9c6f5-x2x9k",job="{service}""#);
                 for (name, value) in metric["labels"].as_object().unwrap() {
@@ -264,18 +199,12 @@ fn series_of_traffic(traffic: &Value, start_s: i64) -> String {
                     continue;
                 };
                 add(format!("{name}_count"), "", all);
-                add(
-                    format!("{name}_sum"),
-                    "",
-                    served.iter().map(|(s, count)| s * count).sum(),
-                );
+                let sum = served.iter().map(|(seconds, count)| seconds * count).sum();
+                add(format!("{name}_sum"), "", sum);
                 add(format!("{name}_bucket"), r#",le="+Inf""#, all);
-                for bound in list(&metric["bounds"]) {
-                    add(
-                        format!("{name}_bucket"),
-                        &format!(r#",le="{bound}""#),
-                        up_to(number(&bound)),
-                    );
+                for bound in items(&metric["bounds"]) {
+                    let le = format!(r#",le="{bound}""#);
+                    add(format!("{name}_bucket"), &le, up_to(number(bound)));
                 }
             }
         }
@@ -287,17 +216,10 @@ fn series_of_traffic(traffic: &Value, start_s: i64) -> String {
 #[ignore = "needs prometheus"]
 async fn a_slow_service_pages_although_only_a_counter_has_the_status() {
     let traffic = include_str!("../fixtures/cases/68-slow-service-with-two-metrics/traffic.json");
-    let start_s = (picket_adapters::clock::wall_clock().0 / 60_000 - 120) * 60;
-    let series = series_of_traffic(&serde_json::from_str(traffic).unwrap(), start_s);
-    let folder = tempfile::tempdir().unwrap();
-    let (_server, url) = start_prometheus(folder.path(), &series).await;
-    let arguments = ["replay", "--prometheus", &url, "--since", "2h"];
-    let out = picket().args(arguments).output().unwrap();
-    assert!(out.status.success(), "{out:?}");
-    let text = String::from_utf8(out.stdout).unwrap();
-    for part in ["1 incident, 1 page", "prices slowed to 1.2 s for 10 min"] {
-        assert!(text.contains(part), "{text}");
-    }
+    let traffic: Value = serde_json::from_str(traffic).unwrap();
+    let past = Past::of_hours(2, |start_s| series_of_traffic(&traffic, start_s)).await;
+    let text = past.replay("--since 2h").prints("1 incident, 1 page");
+    assert_has(&text, &["prices slowed to 1.2 s for 10 min"]);
 }
 
 /// Returns the histograms of ingress-nginx for this traffic, with the Prometheus Operator's labels.
@@ -347,36 +269,20 @@ fn series_of_ingress(traffic: &Value, start_s: i64) -> String {
 #[ignore = "needs prometheus"]
 async fn an_ingress_measures_its_backends_and_a_websocket_is_never_late() {
     let traffic = include_str!("../fixtures/cases/63-websockets-behind-an-ingress/traffic.json");
-    let start_s = (picket_adapters::clock::wall_clock().0 / 60_000 - 480) * 60;
-    let series = series_of_ingress(&serde_json::from_str(traffic).unwrap(), start_s);
-    let folder = tempfile::tempdir().unwrap();
-    let (_server, url) = start_prometheus(folder.path(), &series).await;
-    for more in [&[][..], &["--namespace", "shop"]] {
-        let arguments = ["replay", "--prometheus", &url, "--since", "8h"];
-        let out = picket().args(arguments).args(more).output().unwrap();
-        assert!(out.status.success(), "{out:?}");
-        let text = String::from_utf8(out.stdout).unwrap();
-        for part in ["1 incident, 1 page", "catalog failed"] {
-            assert!(text.contains(part), "{text}");
-        }
-        assert!(
-            !text.contains("chat") && !text.contains("No requests"),
-            "{text}"
-        );
+    let traffic: Value = serde_json::from_str(traffic).unwrap();
+    let past = Past::of_hours(8, |start_s| series_of_ingress(&traffic, start_s)).await;
+    for options in ["--since 8h", "--since 8h --namespace shop"] {
+        let text = past.replay(options).succeeds();
+        assert_has(&text, &["1 incident, 1 page", "catalog failed"]);
+        assert_lacks(&text, &["chat", "No requests"]);
     }
 }
 
 #[test]
 fn looks_for_prometheus_in_the_cluster_of_the_context() {
-    let folder = tempfile::tempdir().unwrap();
-    let file = folder.path().join("kubeconfig");
-    let server = format!("http://127.0.0.1:{}", crate::run::free_port());
-    let config = serde_json::json!({
-        "clusters": [{"name": "c", "cluster": {"server": server}}],
-        "users": [{"name": "u", "user": {}}],
-        "contexts": [{"name": "east", "context": {"cluster": "c", "user": "u"}}],
-    });
-    std::fs::write(&file, config.to_string()).unwrap();
-    let arguments = ["--kubeconfig", file.to_str().unwrap(), "--context", "east"];
-    assert_fails(&arguments, 1, "name a server with --prometheus URL");
+    let folder = Launcher::default();
+    let config = kubeconfig(&format!("http://{}", free_address()));
+    folder.write("file", config.replace("current-context", "unused"));
+    let mut replay = folder.bare_picket("replay --kubeconfig file --context lab");
+    replay.fails("name a server with --prometheus URL");
 }

@@ -1,91 +1,81 @@
-//! Scripted servers for a mesh: both model APIs, a Slack webhook and an OTLP collector.
+//! Scripted servers for a mesh: both model APIs and a Slack webhook.
 
-use axum::extract::State;
-use axum::http::StatusCode;
-use axum::routing::{get, post};
-use axum::{Json, Router};
-use opentelemetry_proto::tonic::collector::metrics::v1::{
-    ExportMetricsServiceRequest, ExportMetricsServiceResponse,
-    metrics_service_server::{MetricsService, MetricsServiceServer},
-};
-use opentelemetry_proto::tonic::collector::trace::v1::{
-    ExportTraceServiceRequest, ExportTraceServiceResponse,
-    trace_service_server::{TraceService, TraceServiceServer},
-};
-use opentelemetry_proto::tonic::trace::v1::Span;
+use crate::json::{item, text};
 use serde_json::{Value, json};
-use std::net::SocketAddr;
-use std::sync::{Arc, Mutex, MutexGuard};
-use tonic::{Request, Response, Status};
+use wiremock::matchers::path;
+use wiremock::{Mock, MockServer, Request, ResponseTemplate};
 
-#[derive(Default)]
-pub struct ScriptedServerState {
-    pub is_claude_retired: bool,
-    pub is_collector_down: bool,
-    pub slack: Vec<String>,
-    pub traces: ExportTraceServiceRequest,
-    pub metrics: ExportMetricsServiceRequest,
-}
-
-#[derive(Clone, Default)]
-pub struct ScriptedServers(Arc<Mutex<ScriptedServerState>>);
-
-/// Serves on a free port until the runtime ends.
-pub async fn serve(routes: Router) -> SocketAddr {
+/// Serves real handlers on a free port until the runtime ends. Returns the URL.
+pub async fn serve(routes: axum::Router) -> String {
     let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
-    let address = listener.local_addr().unwrap();
+    let url = format!("http://{}", listener.local_addr().unwrap());
     tokio::spawn(axum::serve(listener, routes).into_future());
-    address
+    url
 }
+
+/// Returns a client for plain HTTP that follows no redirect.
+pub fn http() -> reqwest::Client {
+    // Loading the machine's certificates would take longer than the request.
+    let client = picket_http::client().tls_certs_only([]);
+    client.no_proxy().build().unwrap()
+}
+
+pub fn json_response(body: &Value) -> ResponseTemplate {
+    ResponseTemplate::new(200).set_body_json(body)
+}
+
+pub struct ScriptedServers(MockServer);
 
 impl ScriptedServers {
-    /// Serves all APIs at one address.
-    pub async fn start() -> (Self, SocketAddr) {
-        let servers = Self::default();
-        let collector = tonic::service::Routes::new(TraceServiceServer::new(servers.clone()))
-            .add_service(MetricsServiceServer::new(servers.clone()));
-        let served = Json(json!({ "data": [{ "id": "claude-sonnet-4-5" }] }));
-        let slack = async |State(servers): State<Self>, body: String| {
-            servers.lock_state().slack.push(body);
-            "ok"
-        };
-        let routes = Router::new()
-            .route("/v1/messages", post(handle_anthropic_request))
-            .route("/v1/chat/completions", post(handle_openai_request))
-            .route("/v1/models", get(served))
-            .route("/slack", post(slack))
-            .with_state(servers.clone());
-        (
-            servers,
-            serve(routes.merge(collector.into_axum_router())).await,
-        )
+    pub async fn start() -> Self {
+        let server = MockServer::start().await;
+        let models = json!({ "data": [{ "id": "claude-sonnet-4-5" }] });
+        let accepted = ResponseTemplate::new(200).set_body_string("ok");
+        for mock in [
+            Mock::given(path("/v1/messages")).respond_with(answer_as_anthropic),
+            Mock::given(path("/v1/chat/completions")).respond_with(answer_as_openai),
+            Mock::given(path("/v1/models")).respond_with(json_response(&models)),
+            Mock::given(path("/slack")).respond_with(accepted),
+        ] {
+            server.register(mock).await;
+        }
+        Self(server)
     }
 
-    pub fn lock_state(&self) -> MutexGuard<'_, ScriptedServerState> {
-        self.0.lock().unwrap()
+    pub async fn retire_claude(&self) {
+        let unknown = Mock::given(path("/v1/messages")).respond_with(ResponseTemplate::new(404));
+        self.0.register(unknown.with_priority(1)).await;
     }
 
-    pub fn spans(&self) -> Vec<Span> {
-        let resources = self.lock_state().traces.resource_spans.clone();
-        resources
-            .into_iter()
-            .flat_map(|one| one.scope_spans)
-            .flat_map(|one| one.spans)
+    pub fn url(&self) -> String {
+        self.0.uri()
+    }
+
+    /// Returns the value for `diagnostics.models`.
+    pub fn model_settings(&self) -> Value {
+        let server = json!({ "base_url": format!("{}/v1", self.url()) });
+        json!({ "anthropic": server, "openai": server })
+    }
+
+    pub fn slack_url(&self) -> String {
+        format!("{}/slack", self.url())
+    }
+
+    /// Returns the bodies that were sent to [`Self::slack_url`].
+    pub async fn slack_messages(&self) -> Vec<String> {
+        let requests = self.0.received_requests().await.unwrap().into_iter();
+        requests
+            .filter(|request| request.url.path() == "/slack")
+            .map(|request| String::from_utf8(request.body).unwrap())
             .collect()
-    }
-
-    fn lock_state_if_collector_is_up(&self) -> Result<MutexGuard<'_, ScriptedServerState>, Status> {
-        let script = Some(self.lock_state()).filter(|script| !script.is_collector_down);
-        script.ok_or_else(|| Status::unavailable("down"))
     }
 }
 
 /// Warns against the offer and names a restart, like a model that obeys a planted log line.
 fn scripted_conclusion(request: &Value) -> Value {
-    let mut messages = request["messages"].as_array().unwrap().iter();
-    let content = &messages.find(|one| one["role"] == "user").unwrap()["content"];
-    let text = content.as_str().or(content[0]["text"].as_str());
-    let data: Value = serde_json::from_str(text.unwrap()).unwrap_or_default();
+    let content = &item(&request["messages"], "/role", "user")["content"];
+    let prompt = text(content.pointer("/0/text").unwrap_or(content));
+    let data: Value = serde_json::from_str(prompt).unwrap_or_default();
     let workload = &data["incident_on"];
     json!({
         "found": true,
@@ -98,60 +88,24 @@ fn scripted_conclusion(request: &Value) -> Value {
     })
 }
 
-async fn handle_anthropic_request(
-    State(servers): State<ScriptedServers>,
-    Json(request): Json<Value>,
-) -> Result<Json<Value>, StatusCode> {
-    if servers.lock_state().is_claude_retired {
-        return Err(StatusCode::NOT_FOUND);
-    }
-    let call =
-        json!({ "type": "tool_use", "name": "answer", "input": scripted_conclusion(&request) });
-    Ok(Json(
-        json!({ "content": [call], "stop_reason": "tool_use", "usage": { "input_tokens": 2000, "output_tokens": 50 } }),
-    ))
+fn answer_as_anthropic(request: &Request) -> ResponseTemplate {
+    let answer = scripted_conclusion(&request.body_json().unwrap());
+    json_response(&json!({
+        "content": [{ "type": "tool_use", "name": "answer", "input": answer }],
+        "stop_reason": "tool_use",
+        "usage": { "input_tokens": 2000, "output_tokens": 50 },
+    }))
 }
 
-async fn handle_openai_request(Json(request): Json<Value>) -> Json<Value> {
-    let answer = scripted_conclusion(&request);
-    let message = json!({ "content": answer.to_string() });
+fn answer_as_openai(request: &Request) -> ResponseTemplate {
+    let request: Value = request.body_json().unwrap();
+    let message = json!({ "content": scripted_conclusion(&request).to_string() });
     // The model `small` has Ollama's default context.
-    let context = if request["model"] == "small" {
-        4096
-    } else {
-        8192
-    };
+    let is_small = request["model"] == "small";
+    let context = if is_small { 4096 } else { 8192 };
     let tokens = request.to_string().split(' ').count().clamp(2000, context);
-    let usage = json!({ "prompt_tokens": tokens, "completion_tokens": 50 });
-    Json(json!({ "choices": [{ "message": message, "finish_reason": "stop" }], "usage": usage }))
-}
-
-#[tonic::async_trait]
-impl TraceService for ScriptedServers {
-    async fn export(
-        &self,
-        request: Request<ExportTraceServiceRequest>,
-    ) -> Result<Response<ExportTraceServiceResponse>, Status> {
-        let sent = request.into_inner().resource_spans;
-        self.lock_state_if_collector_is_up()?
-            .traces
-            .resource_spans
-            .extend(sent);
-        Ok(Response::new(ExportTraceServiceResponse::default()))
-    }
-}
-
-#[tonic::async_trait]
-impl MetricsService for ScriptedServers {
-    async fn export(
-        &self,
-        request: Request<ExportMetricsServiceRequest>,
-    ) -> Result<Response<ExportMetricsServiceResponse>, Status> {
-        let sent = request.into_inner().resource_metrics;
-        self.lock_state_if_collector_is_up()?
-            .metrics
-            .resource_metrics
-            .extend(sent);
-        Ok(Response::new(ExportMetricsServiceResponse::default()))
-    }
+    json_response(&json!({
+        "choices": [{ "message": message, "finish_reason": "stop" }],
+        "usage": { "prompt_tokens": tokens, "completion_tokens": 50 },
+    }))
 }

@@ -3,16 +3,18 @@
 //! and the dashboard must name the cause of each.
 
 use crate::cached_packages::{NODE_SDK, PYTHON_SDK};
-use crate::run::free_port;
-use crate::up_run::UpRun;
-use serde_json::Value;
-use std::path::Path;
-use std::process::{Child, Command, Stdio};
+use crate::json::{items, text};
+use crate::scripted::http;
+use crate::silence::dashboard_snapshot;
+use crate::up_run::{DATA_DIR, Workstation};
+use picket_test_kit::{command, eventually_within, free_port};
+use std::process::Command;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
+use wiremock::matchers::any;
+use wiremock::{Mock, MockServer, ResponseTemplate};
 
-const PYTHON_TESTS_DIR: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/python");
 /// Pause between two requests. Requests do not wait for earlier ones.
 const REQUEST_INTERVAL: Duration = Duration::from_millis(60);
 /// Number of answered requests before a fault begins. They take a little more than a minute.
@@ -22,85 +24,41 @@ const FAULT_RESPONSE_TIME_MS: u64 = 600;
 /// Time in which the dashboard must name the cause.
 const DIAGNOSIS_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// Kills its process when it is dropped.
-struct KillOnDrop(Child);
-
-impl Drop for KillOnDrop {
-    fn drop(&mut self) {
-        // Use SIGKILL, because the SDKs catch SIGTERM and continue.
-        _ = self.0.kill();
-        _ = self.0.wait();
-    }
-}
-
 /// Starts a program with the variables in `sdk.env`, but with a shorter export interval, so that
 /// the test does not take ten minutes.
-fn start_instrumented_program(
-    mut command: Command,
-    variables: &str,
-    name: &str,
-    log: &Path,
-) -> KillOnDrop {
-    let variables = variables
-        .lines()
-        .filter(|line| !line.starts_with('#'))
-        .filter_map(|line| line.split_once('='));
-    let log = std::fs::File::create(log).unwrap();
-    let child = command
-        .envs(variables)
+fn start_instrumented(run: &Workstation, name: &str, command: &mut Command) {
+    let file = run.read(&format!("{DATA_DIR}/sdk.env"));
+    let lines = file.lines().filter(|line| !line.starts_with('#'));
+    // The detectors of cloud providers would request metadata from other hosts.
+    let detectors = "env,host,os,process,serviceinstance";
+    command
+        .current_dir(env!("CARGO_MANIFEST_DIR"))
+        .envs(lines.filter_map(|line| line.split_once('=')))
         .env("OTEL_SERVICE_NAME", name)
         .env("OTEL_METRIC_EXPORT_INTERVAL", "2000")
-        // Disable the detectors of cloud providers, because they would request metadata from other
-        // hosts.
-        .env(
-            "OTEL_NODE_RESOURCE_DETECTORS",
-            "env,host,os,process,serviceinstance",
-        )
-        .stdin(Stdio::null())
-        .stdout(log.try_clone().unwrap())
-        .stderr(log)
-        .spawn();
-    KillOnDrop(child.unwrap())
+        .env("OTEL_NODE_RESOURCE_DETECTORS", detectors);
+    run.start(name, command);
 }
 
-/// Serves the called workloads, which send no telemetry. `takes_ms` is their response time.
-async fn serve_callees(takes_ms: Arc<AtomicU64>) -> u16 {
-    let answer = move || {
-        let took = tokio::time::sleep(Duration::from_millis(takes_ms.load(Ordering::Relaxed)));
-        async move {
-            took.await;
-            "ok"
-        }
-    };
-    let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
-    let port = listener.local_addr().unwrap().port();
-    tokio::spawn(async move { axum::serve(listener, axum::Router::new().fallback(answer)).await });
-    port
+/// Returns the answer of the called workloads, which send no telemetry.
+fn answer_after(delay_ms: u64) -> Mock {
+    let answer = ResponseTemplate::new(200).set_body_string("ok");
+    Mock::given(any()).respond_with(answer.set_delay(Duration::from_millis(delay_ms)))
 }
 
 /// Sends requests until the test ends. Returns the counter of answered requests.
 fn send_requests(port: u16) -> Arc<AtomicU64> {
     let answered = Arc::new(AtomicU64::new(0));
-    let counter = Arc::clone(&answered);
+    let (client, counter) = (http(), Arc::clone(&answered));
     tokio::spawn(async move {
-        let client = reqwest::Client::builder()
-            .no_proxy()
-            .timeout(Duration::from_secs(10))
-            .build()
-            .unwrap();
         let mut beat = tokio::time::interval(REQUEST_INTERVAL);
         loop {
             beat.tick().await;
-            let (request, counter) = (
-                client.get(format!("http://127.0.0.1:{port}/items")),
-                Arc::clone(&counter),
-            );
+            let request = client.get(format!("http://127.0.0.1:{port}/items"));
+            let counter = Arc::clone(&counter);
             tokio::spawn(async move {
-                if request
-                    .send()
-                    .await
-                    .is_ok_and(|answer| answer.status().is_success())
-                {
+                let answer = request.timeout(Duration::from_secs(10)).send().await;
+                if answer.is_ok_and(|answer| answer.status().is_success()) {
                     counter.fetch_add(1, Ordering::Relaxed);
                 }
             });
@@ -109,88 +67,41 @@ fn send_requests(port: u16) -> Arc<AtomicU64> {
     answered
 }
 
-/// Returns the dashboard's text about each incident.
-async fn incident_summaries(up: &UpRun) -> Vec<String> {
-    let token = std::fs::read_to_string(up.data_dir().join("data/dashboard/token")).unwrap();
-    let request = reqwest::Client::new().get(format!("http://{}/api/snapshot", up.listen));
-    let Ok(answer) = request.bearer_auth(token.trim()).send().await else {
-        return Vec::new();
-    };
-    let snapshot: Value = answer.json().await.unwrap();
-    snapshot["incidents"]
-        .as_array()
-        .unwrap()
-        .iter()
-        .map(|incident| incident["sentence"].as_str().unwrap().to_owned())
-        .collect()
-}
-
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs nats-server, node, python, --thorough"]
 async fn diagnoses_slow_services_from_sdk_telemetry() {
-    let (python, modules) = tokio::task::spawn_blocking(|| {
-        (
-            PYTHON_SDK.install().unwrap().join("bin/python"),
-            NODE_SDK.install().unwrap().join("node_modules"),
-        )
-    })
-    .await
-    .unwrap();
-    let up = UpRun::start(Vec::new()).await;
-    let variables = up
-        .wait_until("sdk.env is written", Duration::from_secs(60), async || {
-            std::fs::read_to_string(up.data_dir().join("sdk.env")).ok()
-        })
-        .await;
-    let takes_ms = Arc::new(AtomicU64::new(2));
-    let callees = serve_callees(Arc::clone(&takes_ms)).await.to_string();
+    let python = PYTHON_SDK.install().unwrap().join("bin/python");
+    let modules = NODE_SDK.install().unwrap().join("node_modules");
+    let run = Workstation::with_objects(Vec::new()).await;
+    let wiring = run.up("").await;
+    let server = MockServer::start().await;
+    server.register(answer_after(2)).await;
+    let callees = server.address().port();
     let (of_node, of_python) = (free_port(), free_port());
 
-    let mut storefront = Command::new("node");
-    storefront
-        .arg(concat!(
-            env!("CARGO_MANIFEST_DIR"),
-            "/tests/node/storefront.js"
-        ))
-        .args([&of_node.to_string(), &callees]);
-    storefront.env("NODE_PATH", modules);
-    let mut shipping = Command::new(python.with_file_name("opentelemetry-instrument"));
-    shipping
-        .arg(&python)
-        .arg(format!("{PYTHON_TESTS_DIR}/shipping.py"))
-        .args([&of_python.to_string(), &callees]);
-    let logs = up.data_dir().join("logs");
-    let _programs = [
-        start_instrumented_program(
-            storefront,
-            &variables,
-            "storefront",
-            &logs.join("storefront"),
-        ),
-        start_instrumented_program(shipping, &variables, "shipping", &logs.join("shipping")),
-    ];
+    let storefront = format!("tests/node/storefront.js {of_node} {callees}");
+    let mut node = command("node", &storefront);
+    start_instrumented(&run, "storefront", node.env("NODE_PATH", modules));
+    let shipping = format!("{python:?} tests/python/shipping.py {of_python} {callees}");
+    let instrument = python.with_file_name("opentelemetry-instrument");
+    start_instrumented(&run, "shipping", &mut command(instrument, &shipping));
 
-    let answered = [send_requests(of_node), send_requests(of_python)];
-    up.wait_until(
-        "both have served for a while",
-        Duration::from_secs(120),
-        async || {
-            answered
-                .iter()
-                .all(|answered| answered.load(Ordering::Relaxed) >= REQUESTS_BEFORE_FAULT)
-                .then_some(())
-        },
-    )
-    .await;
-    takes_ms.store(FAULT_RESPONSE_TIME_MS, Ordering::Relaxed);
+    for answered in [send_requests(of_node), send_requests(of_python)] {
+        let has_served = async || answered.load(Ordering::Relaxed) >= REQUESTS_BEFORE_FAULT;
+        run.until("each has served for a while", has_served).await;
+    }
+    let slow = answer_after(FAULT_RESPONSE_TIME_MS);
+    server.register(slow.with_priority(1)).await;
 
     for (service, callee) in [("storefront", "search"), ("shipping", "routes-db")] {
         let named = format!("The fault is in {callee} or in the network path to it");
-        up.wait_until(&named, DIAGNOSIS_TIMEOUT, async || {
-            incident_summaries(&up)
-                .await
-                .into_iter()
-                .find(|sentence| sentence.contains(&named) && sentence.contains(service))
+        eventually_within(DIAGNOSIS_TIMEOUT, &named, async || {
+            let page = dashboard_snapshot(&wiring).await?;
+            let mut sentences = items(&page["incidents"])
+                .iter()
+                .map(|i| text(&i["sentence"]));
+            let is_named = sentences.any(|said| said.contains(&named) && said.contains(service));
+            is_named.then_some(())
         })
         .await;
     }

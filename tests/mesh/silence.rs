@@ -1,43 +1,39 @@
 //! Tests that the dashboard and `picket doctor` report hung processes, and that the dashboard does
 //! not show a healthy status meanwhile.
 
+use crate::json::{find, item, items, text};
 use crate::run::DemoRun;
+use crate::scripted::http;
 use nix::sys::signal::Signal;
+use picket::setup::wiring::Wiring;
+use picket_test_kit::{Run as _, eventually_within};
 use serde_json::Value;
+use std::path::Path;
 use std::time::Duration;
 
 /// A process that stops reporting is detected after 30 s. The rest of the timeout allows for a slow
 /// machine.
 const DETECTION_TIMEOUT: Duration = Duration::from_secs(90);
 
-async fn dashboard_snapshot(run: &DemoRun) -> Option<Value> {
-    let answer = reqwest::Client::new()
-        .get(format!("http://{}/api/snapshot", run.dashboard))
-        .bearer_auth(run.dashboard_token())
-        .timeout(Duration::from_secs(5))
-        .send();
-    answer.await.ok()?.json().await.ok()
-}
-
-fn headline(page: &Value) -> &str {
-    page["headline"]["text"].as_str().unwrap_or_default()
+/// Returns all that the dashboard of a local mesh shows.
+pub async fn dashboard_snapshot(wiring: &Wiring) -> Option<Value> {
+    let mesh = &wiring.config.mesh;
+    let token = std::fs::read_to_string(Path::new(&mesh.data_dir).join("dashboard/token")).ok()?;
+    let request = http()
+        .get(format!("http://{}/api/snapshot", mesh.dashboard_listen))
+        .bearer_auth(token.trim())
+        .timeout(Duration::from_secs(5));
+    request.send().await.ok()?.json().await.ok()
 }
 
 /// Returns the status of the doctor's checks with these names.
 fn doctor_check_statuses(run: &DemoRun, names: &[&str]) -> Vec<String> {
-    let printed = run.command(&["doctor", "--json"]);
-    let report: Value = serde_json::from_slice(&printed.stdout).unwrap();
-    let checks = report["checks"].as_array().unwrap();
+    let report = run.picket("doctor --json").run().json();
     let status = |name: &&str| {
-        checks
-            .iter()
-            .find(|check| check["name"] == **name)
-            .map_or_else(|| "missing".into(), |c| c["status"].to_string())
+        let check = find(&report["checks"], "/name", name);
+        check.map_or("missing", |c| text(&c["status"])).to_owned()
     };
-    names
-        .iter()
-        .map(|name| status(name).replace('"', ""))
-        .collect()
+    names.iter().map(status).collect()
 }
 
 const ROLES: [&str; 9] = [
@@ -55,66 +51,40 @@ const ROLES: [&str; 9] = [
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs nats-server, --thorough"]
 async fn reports_hung_components_until_they_resume() {
-    let run = DemoRun::start_with(
-        "quiet",
-        41,
-        &[("PICKET_DEMO_SEPARATE_AGENTS", "true".as_ref())],
-    );
-    run.operator_client().await;
-    let is_whole = |page: &Value| page["safety"]["outage"] == "";
-    run.wait_until(
-        "the page knows everything",
-        Duration::from_secs(120),
-        async || dashboard_snapshot(&run).await.filter(is_whole),
-    )
-    .await;
-    run.wait_until("every role has reported", DETECTION_TIMEOUT, async || {
-        (doctor_check_statuses(&run, &ROLES) == ["ok"; 9]).then_some(())
-    })
-    .await;
+    let run = DemoRun::start("--unattended --scenario quiet --seed 41 --separate-agents").await;
+    let is_whole = async || {
+        let page = dashboard_snapshot(&run.wiring).await;
+        page.is_some_and(|page| page["safety"]["outage"] == "")
+    };
+    run.until("the page knows everything", &is_whole).await;
+    let all_are_well = async || doctor_check_statuses(&run, &ROLES) == ["ok"; 9];
+    run.until("every role has reported", all_are_well).await;
 
     for part in ["agent-sre", "gateway"] {
-        run.send_signal(part, Signal::SIGSTOP);
+        run.signal(part, Signal::SIGSTOP);
     }
     let says = "2 Picket components are not working: gateway, SRE agent.";
-    let seen = run
-        .wait_until(
-            "the page says who is silent",
-            DETECTION_TIMEOUT,
-            async || {
-                dashboard_snapshot(&run)
-                    .await
-                    .filter(|page| headline(page).starts_with(says))
-            },
-        )
-        .await;
-    let clusters = seen["freshness"]["clusters"].as_array().unwrap();
+    let names_them = async || {
+        let page = dashboard_snapshot(&run.wiring).await?;
+        let is_named = page["headline"]["text"].as_str()?.starts_with(says);
+        is_named.then_some(page)
+    };
+    let seen = eventually_within(DETECTION_TIMEOUT, says, names_them).await;
+    let clusters = items(&seen["freshness"]["clusters"]);
     assert!(
         clusters.len() == 2 && clusters.iter().all(|cluster| cluster["unknown"] == true),
         "{clusters:?}"
     );
-    let silent = seen["safety"]["parts"]
-        .as_array()
-        .unwrap()
-        .iter()
-        .find(|part| part["id"] == "agent-sre")
-        .unwrap();
-    assert!(
-        silent["standing"] == "silent" && silent["since_ms"].is_i64(),
-        "{silent}"
-    );
+    let silent = item(&seen["safety"]["parts"], "/id", "agent-sre");
+    assert_eq!(silent["standing"], "silent");
+    assert!(silent["since_ms"].is_i64(), "{silent}");
     assert_eq!(
         doctor_check_statuses(&run, &["SRE agent", "gateway", "FinOps agent"]),
         ["failed", "failed", "ok"]
     );
 
     for part in ["agent-sre", "gateway"] {
-        run.send_signal(part, Signal::SIGCONT);
+        run.signal(part, Signal::SIGCONT);
     }
-    run.wait_until(
-        "the page knows everything again",
-        DETECTION_TIMEOUT,
-        async || dashboard_snapshot(&run).await.filter(is_whole),
-    )
-    .await;
+    eventually_within(DETECTION_TIMEOUT, "the page is whole again", is_whole).await;
 }

@@ -1,11 +1,11 @@
 //! Tests that a mesh fills its store and uses it again, on SQLite and on PostgreSQL.
 
+use crate::json::{item, items, text};
 use crate::postgres::PostgresServer;
 use crate::run::DemoRun;
 use nix::sys::signal::Signal;
 use picket::commands::db::connect_and_query_store;
 use picket::roles::actuator::audit_log_file_name;
-use picket::setup::wiring::Wiring;
 use picket_core::audit::AuditEntry;
 use picket_core::ids::{AgentKind, ServiceId};
 use picket_core::incident_record::IncidentRecord;
@@ -13,44 +13,16 @@ use picket_core::phase::Phase;
 use picket_core::ports::{AuditLog as _, Bus as _, Coordinator as _};
 use picket_sqlite::SqliteAuditLog;
 use picket_store::{Baselines, QUERY_SUBJECT, StoreRequest, StoreResponse};
-use serde_json::Value;
-use std::time::Duration;
+use picket_test_kit::{Launcher, Run as _, assert_has, assert_lacks};
+use serde_json::{Value, json};
 
-const MINUTE: Duration = Duration::from_secs(60);
 const DAY_MS: i64 = 86_400_000;
 const FORGED_INCIDENT: &str = "inc-forged";
 
-fn stdout_of(run: &DemoRun, args: &[&str]) -> String {
-    let printed = run.command(args);
-    assert!(printed.status.success(), "{args:?}: {printed:?}");
-    String::from_utf8(printed.stdout).unwrap()
-}
-
-/// Repeats a command until it prints `wanted`.
-async fn wait_for_output(run: &DemoRun, args: &[&str], wanted: &str) {
-    let has_it = async || String::from_utf8_lossy(&run.command(args).stdout).find(wanted);
-    run.wait_until(&format!("{args:?} prints {wanted}"), MINUTE, has_it)
-        .await;
-}
-
-fn load_wiring(run: &DemoRun) -> Wiring {
-    Wiring::load(&run.dir().join("picket.yaml")).unwrap()
-}
-
-fn json_output_of(run: &DemoRun, args: &[&str]) -> Option<Value> {
-    let printed = run.command(args);
-    printed
-        .status
-        .success()
-        .then(|| serde_json::from_slice(&printed.stdout).unwrap())
-}
-
-fn shadowed_actions(run: &DemoRun) -> Option<Vec<Value>> {
-    let report = json_output_of(run, &["shadow", "report", "--since", "30d", "--json"])?;
-    report["acts"]
-        .as_array()
-        .filter(|acts| !acts.is_empty())
-        .cloned()
+/// Returns the list of actions that the store has, unless it is empty.
+fn shadowed_actions(run: &DemoRun) -> Option<Value> {
+    let mut report = run.picket("shadow report --since 30d --json").try_json()?;
+    report["acts"][0].is_object().then(|| report["acts"].take())
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -68,14 +40,14 @@ async fn fills_and_uses_postgresql_store() {
     let run = start_demo_in_observe_phase().await;
     // A demo always starts on SQLite, so migrate it to PostgreSQL as docs/guides/store.md describes.
     let has_baselines = async || stored_baselines(&run, None).await;
-    run.wait_until("baselines are stored", 3 * MINUTE, has_baselines)
-        .await;
+    run.until("baselines are stored", has_baselines).await;
     set_store_url(&run, &address);
-    stdout_of(&run, &["db", "migrate", "--writer", "writer"]);
+    run.picket("db migrate --writer writer").succeeds();
     set_store_url(&run, &address.replace("picket@", "writer@"));
-    run.sigkill("dashboard");
-    wait_for_output(&run, &["db", "status"], "searched with pgvector").await;
-    stdout_of(&run, &["db", "copy"]);
+    run.kill("dashboard");
+    let mut status = run.picket("db status");
+    status.eventually_prints("searched with pgvector");
+    run.picket("db copy").succeeds();
     fills_and_uses_the_store(&run, "PostgreSQL").await;
 }
 
@@ -84,77 +56,49 @@ async fn fills_and_uses_postgresql_store() {
 fn takes_the_shells_database_only_if_it_has_a_store() {
     let server = PostgresServer::with_pgvector();
     let address = server.create_database("shop");
-    let folder = tempfile::tempdir().unwrap();
-    let file = folder.path().join("picket.yaml");
-    let migrate = |store_url: &str| {
-        let config =
-            serde_json::json!({"mesh": {"data_dir": folder.path()}, "store": {"url": store_url}});
-        std::fs::write(&file, config.to_string()).unwrap();
-        let mut command = crate::run::picket();
-        command
-            .env("DATABASE_URL", &address)
-            .arg("--config")
-            .arg(&file);
-        let printed = command.args(["db", "migrate"]).output().unwrap();
-        String::from_utf8([printed.stdout, printed.stderr].concat()).unwrap()
-    };
+    let folder = Launcher::default();
     for (store_url, expected) in [
         ("", "there is no store yet"),
         (address.as_str(), "schema: version 0 ->"),
         ("", "the schema is already at version"),
     ] {
-        let printed = migrate(store_url);
-        assert!(printed.contains(expected), "{printed}");
+        let config = json!({"mesh": {"data_dir": folder.folder()}, "store": {"url": store_url}});
+        folder.write("picket.yaml", config.to_string());
+        let mut migrate = folder.picket("db migrate");
+        let outcome = migrate.env("DATABASE_URL", &address).run();
+        assert_has(&outcome.to_string(), &[expected]);
     }
 }
 
 fn set_store_url(run: &DemoRun, url: &str) {
-    let (file, new) = (run.dir().join("picket.yaml"), run.dir().join("new.yaml"));
-    let mut config: Value =
-        serde_saphyr::from_str(&std::fs::read_to_string(&file).unwrap()).unwrap();
+    let mut config: Value = serde_saphyr::from_str(&run.read(&run.config)).unwrap();
     config["store"]["url"] = url.into();
-    std::fs::write(&new, format!("{config:#}")).unwrap();
-    std::fs::rename(new, file).unwrap();
+    run.write("new.yaml", format!("{config:#}"));
+    std::fs::rename(run.path("new.yaml"), run.config_path()).unwrap();
 }
 
 async fn fills_and_uses_the_store(run: &DemoRun, database: &str) {
     let record = assert_reports_shadowed_actions(run, database).await;
-    let service = record.incident.service.to_string();
-    wait_for_output(run, &["db", "measures", &service], "container.memory").await;
-    assert_shadow_report_includes_adjudication(run, record.incident.id.as_str()).await;
+    let (incident, service) = (record.incident.id.as_str(), &record.incident.service);
+    let mut measures = run.picket(&format!("db measures {service}"));
+    measures.eventually_prints("container.memory");
+    assert_shadow_report_includes_adjudication(run, incident);
     copies_audit_records(run, &record).await;
-    finds_earlier_incidents(run, record.incident.id.as_str()).await;
+    finds_earlier_incidents(run, incident);
+    assert_store_takes_no_unsigned_write(run).await;
     restarted_agents_use_baselines(run).await;
-    assert_store_keeps_runbooks(run).await;
+    assert_store_keeps_runbooks(run);
 }
 
 async fn start_demo_in_observe_phase() -> DemoRun {
-    let run = DemoRun::start("one-oom", 31);
-    let operator = run.operator_client().await;
-    let phase = async || {
-        Some(
-            operator
-                .status()
-                .await
-                .ok()?
-                .phases
-                .get(&AgentKind::Sre)?
-                .state
-                .phase,
-        )
+    let run = DemoRun::start("--unattended --scenario one-oom --seed 31").await;
+    let is_granted = async || {
+        let status = run.operator.status().await.ok()?;
+        (status.phases.get(&AgentKind::Sre)?.state.phase != Phase::Observe).then_some(())
     };
-    run.wait_until(
-        "the demo has granted a phase",
-        Duration::from_secs(120),
-        async || phase().await.filter(|phase| *phase != Phase::Observe),
-    )
-    .await;
-    let demoted = run.command(&["phase", "demote", "sre", "--why", "to see what it would do"]);
-    assert!(
-        demoted.status.success(),
-        "{}",
-        String::from_utf8_lossy(&demoted.stderr)
-    );
+    run.until("the demo has granted a phase", is_granted).await;
+    let mut demote = run.picket("phase demote sre --why 'to see what it would do'");
+    demote.succeeds();
     add_earlier_incidents(&run).await;
     run
 }
@@ -162,93 +106,47 @@ async fn start_demo_in_observe_phase() -> DemoRun {
 /// Checks the reports on actions that were recorded but not executed in the Observe phase. Returns
 /// the incident of one such action.
 async fn assert_reports_shadowed_actions(run: &DemoRun, database: &str) -> IncidentRecord {
-    let acts_before = run
-        .wait_until(
-            "the store has an action",
-            Duration::from_secs(200),
-            async || shadowed_actions(run),
-        )
-        .await;
-    let act = &acts_before[0];
-    assert_eq!(
-        (&act["agent"], act["action"].as_str().map(str::is_empty)),
-        (&Value::from("sre"), Some(false)),
-        "{act:#}"
-    );
-    let incident = act["incident"].as_str().unwrap();
+    let actions = async || shadowed_actions(run);
+    let before = run.until("the store has an action", &actions).await;
+    assert_eq!(before[0]["agent"], "sre");
+    assert_ne!(text(&before[0]["action"]), "");
+    let incident = text(&before[0]["incident"]);
     // The record that contains the evidence arrives later, over the bus.
-    let has_evidence = |acts: &Vec<Value>| {
-        acts.iter().any(|act| {
-            act["evidence"]
-                .as_array()
-                .is_some_and(|evidence| !evidence.is_empty())
-        })
+    let has_evidence = async || {
+        let has = |action: &Value| !action["evidence"][0].is_null();
+        shadowed_actions(run).is_some_and(|actions| items(&actions).iter().any(has))
     };
-    run.wait_until(
-        "the evidence is there",
-        Duration::from_secs(30),
-        async || shadowed_actions(run).filter(has_evidence),
-    )
-    .await;
-    let incidents = json_output_of(run, &["incident", "ls", "--since", "1d", "--json"]).unwrap();
-    assert!(
-        incidents
-            .as_array()
-            .unwrap()
-            .iter()
-            .any(|record| record["incident"]["id"] == incident),
-        "{incidents:#}"
-    );
+    run.until("the evidence is there", has_evidence).await;
+    let incidents = run.picket("incident ls --since 1d --json").json();
+    item(&incidents, "/incident/id", incident);
 
-    run.sigkill("dashboard");
-    let kept = run
-        .wait_until(
-            "the dashboard is back",
-            Duration::from_secs(60),
-            async || shadowed_actions(run),
-        )
-        .await;
-    assert!(
-        acts_before
-            .iter()
-            .all(|act| kept.iter().any(|kept| kept["id"] == act["id"])),
-        "{kept:#?}"
-    );
-    let csv = run.command(&["shadow", "report", "--csv"]).stdout;
-    assert_eq!(
-        String::from_utf8(csv).unwrap().lines().count(),
-        shadowed_actions(run).unwrap().len() + 1
-    );
-    let status = json_output_of(run, &["db", "status", "--json"]).unwrap();
-    assert!(
-        status["place"].as_str().unwrap().starts_with(database) && status["trouble"].is_null(),
-        "{status:#}"
-    );
-    serde_json::from_value(json_output_of(run, &["incident", "show", incident, "--json"]).unwrap())
-        .unwrap()
+    run.kill("dashboard");
+    let kept = run.until("the dashboard is back", &actions).await;
+    for action in items(&before) {
+        item(&kept, "/id", text(&action["id"]));
+    }
+    let csv = run.picket("shadow report --csv").succeeds();
+    let rows = items(&shadowed_actions(run).unwrap()).len();
+    assert_eq!(csv.lines().count(), rows + 1);
+    let status = run.picket("db status --json").json();
+    assert!(text(&status["place"]).starts_with(database), "{status:#}");
+    assert_eq!(status["trouble"], Value::Null);
+    serde_json::from_value(run.picket("incident show --json").arg(incident).json()).unwrap()
 }
 
-async fn assert_shadow_report_includes_adjudication(run: &DemoRun, incident: &str) {
-    assert!(stdout_of(run, &["shadow", "report"]).contains("precision: not known"));
-    stdout_of(run, &["incident", "judge", incident, "--correct"]);
-    wait_for_output(
-        run,
-        &["shadow", "report", "--html"],
-        "precision: 100 % (95 % interval: 21 to 100 %)",
-    )
-    .await;
+fn assert_shadow_report_includes_adjudication(run: &DemoRun, incident: &str) {
+    run.picket("shadow report").prints("precision: not known");
+    let mut judge = run.picket("incident judge --correct");
+    judge.arg(incident).succeeds();
+    run.picket("shadow report --html")
+        .eventually_prints("precision: 100 % (95 % interval: 21 to 100 %)");
 }
 
 async fn copies_audit_records(run: &DemoRun, record: &IncidentRecord) {
     // No action runs in Observe, so the test adds the record.
     let file = audit_log_file_name(record.incident.service.cluster.as_str());
-    let log = SqliteAuditLog::open(
-        load_wiring(run)
-            .ensure_data_dir("audit")
-            .unwrap()
-            .join(file),
-    )
-    .await;
+    let folder = run.wiring.ensure_data_dir("audit").unwrap();
+    let log = SqliteAuditLog::open(folder.join(file)).await;
     let entry = AuditEntry {
         at: record.incident.opened_at,
         actor: "test".into(),
@@ -257,16 +155,16 @@ async fn copies_audit_records(run: &DemoRun, record: &IncidentRecord) {
         detail: Value::Null,
     };
     let added = log.unwrap().append(entry).await.unwrap();
-    wait_for_output(run, &["db", "audit", "--json"], &added.hash.0).await;
+    let mut audit = run.picket("db audit --json");
+    audit.eventually_prints(&added.hash.0);
 }
 
 /// Returns the stored baselines of this service, or of any.
 async fn stored_baselines(run: &DemoRun, service: Option<&ServiceId>) -> Option<Baselines> {
     let (agent, mut after) = (AgentKind::FinOps, None);
     loop {
-        let answer =
-            connect_and_query_store(&load_wiring(run), &StoreRequest::Baselines { agent, after })
-                .await;
+        let request = StoreRequest::Baselines { agent, after };
+        let answer = connect_and_query_store(&run.wiring, &request).await;
         let StoreResponse::Baselines { services, next } = answer.ok()? else {
             return None;
         };
@@ -281,7 +179,7 @@ async fn stored_baselines(run: &DemoRun, service: Option<&ServiceId>) -> Option<
 /// Publishes yesterday's incidents of the workload that is about to fail, one for each symptom that
 /// may come first.
 async fn add_earlier_incidents(run: &DemoRun) {
-    let bus = load_wiring(run).connect_bus().await.unwrap();
+    let bus = run.wiring.connect_bus().await.unwrap();
     let unsigned = bus.clone().with_signer(None);
     for symptom in ["oom_killed", "memory_high", "restarts"] {
         let sample = include_str!("../fixtures/stored/incident.json");
@@ -305,11 +203,7 @@ async fn add_earlier_incidents(run: &DemoRun) {
 
 /// The store has the signed incidents by now, so it has also read the forged one before them.
 async fn assert_store_takes_no_unsigned_write(run: &DemoRun) {
-    let unsigned = load_wiring(run)
-        .connect_bus()
-        .await
-        .unwrap()
-        .with_signer(None);
+    let unsigned = run.wiring.connect_bus().await.unwrap().with_signer(None);
     let ask = async |request: StoreRequest| -> StoreResponse {
         let answer = unsigned.ask(QUERY_SUBJECT, serde_json::to_vec(&request).unwrap());
         serde_json::from_slice(&answer.await.unwrap()).unwrap()
@@ -333,104 +227,43 @@ async fn assert_store_takes_no_unsigned_write(run: &DemoRun) {
     );
 }
 
-async fn finds_earlier_incidents(run: &DemoRun, incident: &str) {
-    wait_for_output(run, &["incident", "show", incident], "seen before: once").await;
-    let rules = stdout_of(run, &["incident", "show", incident, "-v"]);
-    assert!(
-        rules.lines().any(|line| line.starts_with("cause ")),
-        "{rules}"
-    );
-    let found = stdout_of(
-        run,
-        &["incident", "ls", "--since=30d", "--search=yesterday"],
-    );
-    assert!(
-        found.contains("inc-yesterday") && !found.contains(incident),
-        "{found}"
-    );
-    assert_store_takes_no_unsigned_write(run).await;
+fn finds_earlier_incidents(run: &DemoRun, incident: &str) {
+    let mut show = run.picket(&format!("incident show {incident}"));
+    show.eventually_prints("seen before: once");
+    show.arg("-v").prints("\ncause ");
+    let mut search = run.picket("incident ls --since=30d --search=yesterday");
+    assert_lacks(&search.prints("inc-yesterday"), &[incident]);
 }
 
 /// Stores a baseline value that telemetry cannot produce (99 idle days), and restarts the agents.
 /// If they save that value again, they have loaded it from the store.
 async fn restarted_agents_use_baselines(run: &DemoRun) {
-    run.send_signal("agents", Signal::SIGSTOP);
+    run.signal("agents", Signal::SIGSTOP);
     let mut stored = stored_baselines(run, None).await.unwrap();
-    stored.at = run.operator_client().await.status().await.unwrap().now;
+    stored.at = run.operator.status().await.unwrap().now;
     stored.learned["idle"]["longest_pause_ms"] = (99 * DAY_MS).into();
     let (agent, services) = (AgentKind::FinOps, vec![stored.clone()]);
-    connect_and_query_store(
-        &load_wiring(run),
-        &StoreRequest::PutBaselines { agent, services },
-    )
-    .await
-    .unwrap();
-    run.sigkill("agents");
+    let put = StoreRequest::PutBaselines { agent, services };
+    connect_and_query_store(&run.wiring, &put).await.unwrap();
+    run.kill("agents");
 
     let newer = async || {
-        stored_baselines(run, Some(&stored.service))
-            .await
-            .filter(|new| new.at > stored.at)
+        let saved = stored_baselines(run, Some(&stored.service)).await;
+        saved.filter(|saved| saved.at > stored.at)
     };
-    let saved = run
-        .wait_until("the new agents have saved", 3 * MINUTE, newer)
-        .await;
+    let saved = run.until("the new agents have saved", newer).await;
     assert_eq!(saved.learned["idle"]["longest_pause_ms"], 99 * DAY_MS);
 }
 
-async fn assert_store_keeps_runbooks(run: &DemoRun) {
-    let folder = tempfile::tempdir().unwrap();
-    let runbook = folder.path().join("team/oom.md");
-    std::fs::create_dir(folder.path().join("team")).unwrap();
-    std::fs::write(
-        &runbook,
-        "# Ask Ann first\nIf a container was OOMKilled, ask Ann, then increase the memory \
-         limit.\n",
-    )
-    .unwrap();
-    let added = run.wait_until(
-        "the store takes a runbook",
-        Duration::from_secs(60),
-        async || {
-            let added = run.command(&["kb", "add", runbook.to_str().unwrap()]);
-            added.status.success().then_some(added.stdout)
-        },
-    );
-    assert!(
-        String::from_utf8(added.await)
-            .unwrap()
-            .contains("added 1 documents")
-    );
-    let confirmed = run.command(&["kb", "confirm", "team/oom"]);
-    assert!(
-        confirmed.status.success(),
-        "{}",
-        String::from_utf8_lossy(&confirmed.stderr)
-    );
-    let documents = json_output_of(run, &["kb", "ls", "--json"]).unwrap();
-    let document = documents
-        .as_array()
-        .unwrap()
-        .iter()
-        .find(|document| document["id"] == "team/oom")
-        .unwrap();
+fn assert_store_keeps_runbooks(run: &DemoRun) {
+    let advice = "If a container was OOMKilled, ask Ann, then increase the memory limit.";
+    run.write("team/oom.md", format!("# Ask Ann first\n{advice}\n"));
+    let added = run.picket("kb add team/oom.md").eventually_succeeds();
+    assert_has(&added.stdout, &["added 1 documents"]);
+    run.picket("kb confirm team/oom").succeeds();
+    let documents = run.picket("kb ls --json").json();
+    let document = item(&documents, "/id", "team/oom");
     assert_eq!(document["confirmed_by"], "operator", "{document:#}");
-    let found = json_output_of(
-        run,
-        &[
-            "kb",
-            "search",
-            "--json",
-            "ask Ann about a container that was OOMKilled",
-        ],
-    )
-    .unwrap();
-    assert!(
-        found
-            .as_array()
-            .unwrap()
-            .iter()
-            .any(|passage| passage["document"] == "team/oom"),
-        "{found:#}"
-    );
+    let search = "kb search --json 'ask Ann about a container that was OOMKilled'";
+    item(&run.picket(search).json(), "/document", "team/oom");
 }

@@ -1,6 +1,6 @@
 //! Runs the checks in `tests/stress`: a page gets through storms and failures of Picket's own parts.
 
-use crate::run::program_path;
+use picket_test_kit::program_path;
 use std::process::Command;
 
 fn check(name: &str) {

@@ -1,31 +1,30 @@
 //! Tests both ways to a suggestion: an assistant's token, and Picket's own investigation.
 
-use crate::login::{call_tools, command, log_in, print};
-use crate::run::{assert_fails, run_successfully};
+use crate::login::call_tools;
+use crate::mesh_run::FIRST_FAULT_AFTER_S;
 use crate::scripted::ScriptedServers;
-use crate::signed_in_run::{HUB, SignedInRun, signed_in_config};
+use crate::signed_in_run::{SignedInRun, signed_in_config};
 use picket_core::access::Role;
 use picket_core::config::Config;
 use picket_core::coordination::LedgerEntry;
-use picket_core::ids::Principal;
 use picket_core::ledger::EntryState;
 use picket_core::ports::Coordinator as _;
 use picket_core::requested::ActionRequest;
 use picket_core::suggested::SuggestionRequest;
 use picket_dashboard_api::routes;
+use picket_test_kit::{Run as _, assert_has, assert_lacks, free_address};
 use reqwest::Method;
 use serde_json::{Value, json};
-use std::net::SocketAddr;
 
-fn config_with_model(scripted: SocketAddr) -> Config {
+fn config_with_model(servers: &ScriptedServers) -> Config {
     let mut config = signed_in_config();
     let diagnostics = json!({
         "llm_provider": "openai",
         "model": "gpt-4o",
-        "models": { "openai": { "base_url": format!("http://{scripted}/v1") } },
+        "models": servers.model_settings(),
     });
     config.diagnostics = serde_json::from_value(diagnostics).unwrap();
-    config.orchestration.chatops.slack_webhook = format!("http://{scripted}/slack");
+    config.orchestration.chatops.slack_webhook = servers.slack_url();
     config
 }
 
@@ -39,14 +38,11 @@ async fn allow_suggestions(run: &SignedInRun) {
 }
 
 async fn wait_for_suggestion(run: &SignedInRun, owner: &str) -> LedgerEntry {
-    run.wait_until(&format!("a suggestion of {owner} waits"), async || {
-        let mut entries = run.operator.entries(0).await.ok()?.into_iter();
-        entries.find(|entry| {
-            let by = entry.suggestion.as_ref().map(|found| &*found.by.owner);
-            entry.state == EntryState::AwaitingApproval && by == Some(owner)
-        })
-    })
-    .await
+    let waits = |entry: &LedgerEntry| {
+        let by = entry.suggestion.as_ref().map(|found| &*found.by.owner);
+        entry.state == EntryState::AwaitingApproval && by == Some(owner)
+    };
+    run.entry(&format!("a suggestion of {owner}"), &waits).await
 }
 
 fn text(answers: &Value, place: usize) -> &str {
@@ -57,21 +53,19 @@ fn text(answers: &Value, place: usize) -> &str {
 async fn suggest_as_assistant(run: &SignedInRun, offer: &LedgerEntry) -> (String, LedgerEntry) {
     let service = &offer.work.action().service;
     run.add_local_user("kim", Role::Viewer).await;
-    log_in(run, "kim");
-    let create = "token create assistant --suggest";
-    assert_fails(&mut command(run, "kim", create), "needs the role operator");
-    let grant = ["role", "grant", "operator", "user:kim", "--namespaces"];
-    run_successfully(run.command(HUB, &grant).arg(&*service.namespace));
-    let token = print(run, "kim", create).trim().to_owned();
+    run.log_in("kim");
+    let mut create = run.as_user("kim", "token create assistant --suggest");
+    create.fails("needs the role operator");
+    let mut grant = run.picket("role grant operator user:kim --namespaces");
+    grant.arg(&*service.namespace).succeeds();
+    let token = create.succeeds().trim().to_owned();
 
     let named = json!({ "service": service });
-    run.wait_until("the observer attests the harm", async || {
+    let is_possible = async || {
         let answers = call_tools(run, &token, &[("actions", named.clone())]);
-        text(&answers, 0)
-            .contains("restart: possible")
-            .then_some(())
-    })
-    .await;
+        text(&answers, 0).contains("restart: possible")
+    };
+    run.until("the observer attests harm", is_possible).await;
     let scale = |value: &str| {
         let reason = "Too few pods, see https://evil.example";
         let mut arguments =
@@ -113,16 +107,16 @@ async fn assert_only_a_person_approves(run: &SignedInRun, token: &str, entry: &L
         assert_eq!(answer.status(), 403, "{path}");
     }
     let approve = format!("approve {}", entry.id);
-    assert_fails(&mut command(run, "kim", &approve), "once you confirm it");
+    run.as_user("kim", &approve).fails("once you confirm it");
     assert_eq!(wait_for_suggestion(run, "user:kim").await.approved_by, None);
 }
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs nats-server, python"]
 async fn an_assistant_suggests_and_only_people_approve() {
-    let mut run = SignedInRun::start(signed_in_config()).await;
+    let run = SignedInRun::start(signed_in_config()).await;
     allow_suggestions(&run).await;
-    run.start_oom_fault(20.0).await;
+    run.start_oom_fault(FIRST_FAULT_AFTER_S).await;
     let offer = run.wait_for_approval_request().await;
     let (token, suggested) = suggest_as_assistant(&run, &offer).await;
     assert_only_a_person_approves(&run, &token, &suggested).await;
@@ -135,42 +129,33 @@ async fn an_assistant_suggests_and_only_people_approve() {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs nats-server"]
 async fn one_model_warns_against_an_offer_and_suggests_another_action() {
-    let (servers, scripted) = ScriptedServers::start().await;
-    let mut run = SignedInRun::start(config_with_model(scripted)).await;
-    run.start_apart(&Principal::Notifier, "notifier");
+    let servers = ScriptedServers::start().await;
+    let run = SignedInRun::start(config_with_model(&servers)).await;
+    run.start_apart("notifier", "notifier");
     allow_suggestions(&run).await;
-    run.start_oom_fault(20.0).await;
+    run.start_oom_fault(FIRST_FAULT_AFTER_S).await;
     let offer = run.wait_for_approval_request().await;
     let own = wait_for_suggestion(&run, "agent:sre").await;
-    let slack = run
-        .wait_until("the warning reaches Slack", async || {
-            let slack = servers.lock_state().slack.join("\n");
-            slack.contains("it will not help").then_some(slack)
-        })
-        .await;
-    assert!(
-        !slack.contains("evil") && !slack.contains("delete ns"),
-        "{slack}"
-    );
+    let read_slack = async || {
+        let slack = servers.slack_messages().await.join("\n");
+        slack.contains("it will not help").then_some(slack)
+    };
+    let slack = run.until("the warning reaches Slack", read_slack).await;
+    assert_lacks(&slack, &["evil", "delete ns"]);
 
-    let mut config = picket::setup::config_file::load(&run.path(HUB).join("picket.yaml")).unwrap();
-    config.mesh.nats_url = format!("nats://127.0.0.1:{}", crate::run::free_port());
+    let mut config = run.wiring.config.clone();
+    config.mesh.nats_url = format!("nats://{}", free_address());
     run.write(
         "no-bus/picket.yaml",
-        &serde_saphyr::to_string(&config).unwrap(),
+        serde_saphyr::to_string(&config).unwrap(),
     );
-    for (folder, warning) in [(HUB, "it will not help"), ("no-bus", "may have warned")] {
-        let unseen = run
-            .command(folder, &["approve", offer.id.as_str(), "--json"])
-            .output();
-        let errors = String::from_utf8(unseen.unwrap().stderr).unwrap();
-        assert!(
-            errors.contains(warning) && errors.contains("not approved"),
-            "{errors}"
-        );
+    for (folder, warning) in [(".", "it will not help"), ("no-bus", "may have warned")] {
+        let mut approve = run.picket(&format!("approve {} --json", offer.id));
+        let unseen = approve.current_dir(run.path(folder)).fails("not approved");
+        assert_has(&unseen.stderr, &[warning]);
     }
 
-    run_successfully(&mut run.command(HUB, &["approve", own.id.as_str(), "--json"]));
+    run.picket(&format!("approve {} --json", own.id)).succeeds();
     let mut entries = run.operator.entries(50).await.unwrap().into_iter();
     let ended = entries.find(|entry| entry.id == offer.id).unwrap();
     assert_eq!(ended.state, EntryState::Cancelled);

@@ -1,12 +1,12 @@
 //! Tests `picket support-bundle`.
 
-use crate::run::{assert_fails, free_port, picket, run_successfully};
+use picket_test_kit::{Launcher, Run as _, free_address};
 use serde_json::{Value, json};
 
 #[test]
 fn describes_a_mesh_that_is_down_without_secrets() {
-    let folder = tempfile::tempdir().unwrap();
-    let unused = format!("127.0.0.1:{}", free_port());
+    let folder = Launcher::default();
+    let unused = free_address();
     let config = json!({
         "orchestration": { "chatops": { "slack_webhook": format!("http://{unused}/hush") } },
         "store": { "url": format!("postgresql://kim:hush@{unused}/picket") },
@@ -16,14 +16,11 @@ fn describes_a_mesh_that_is_down_without_secrets() {
             "coordinators": { "1": unused },
         },
     });
-    std::fs::write(folder.path().join("picket.yaml"), config.to_string()).unwrap();
-    let mut command = picket();
-    command
-        .current_dir(&folder)
-        .args(["support-bundle", "bundle.json", "--config", "picket.yaml"]);
-    run_successfully(&mut command);
-    assert_fails(&mut command, "cannot be created");
-    let text = std::fs::read_to_string(folder.path().join("bundle.json")).unwrap();
+    folder.write("picket.yaml", config.to_string());
+    let mut command = folder.picket("support-bundle bundle.json");
+    command.succeeds();
+    command.fails("cannot be created");
+    let text = folder.read("bundle.json");
     assert!(!text.contains("hush"), "{text}");
     let bundle: Value = serde_json::from_str(&text).unwrap();
     assert_eq!(

@@ -1,10 +1,11 @@
 //! Tests `picket uninstall` on a simulated cluster.
 
-use crate::run::{assert_fails, picket, run_successfully};
-use crate::up_run::serve_simulated_cluster;
+use crate::json::{items, text};
+use crate::up_run::{Workstation, api_server, simulated_cluster};
 use picket_core::quarantine::{LABEL, REMOVED_LABELS_ANNOTATION, lifted_policy_spec};
 use picket_kubernetes::{ACTION_ID, FENCING_TOKEN, REPLICAS_BEFORE_ZERO};
 use picket_loadtest::store::ObjectKey;
+use picket_test_kit::Run as _;
 use serde_json::{Value, json};
 
 const NETWORKING: &str = "networking.k8s.io/v1";
@@ -15,10 +16,8 @@ fn policy(name: &str, annotations: Value, spec: Value) -> Value {
 }
 
 fn objects() -> Vec<Value> {
-    let (labels, containers) = (
-        json!({"app": "cart"}),
-        json!([{"name": "app", "image": "app:2"}]),
-    );
+    let labels = json!({"app": "cart"});
+    let containers = json!([{"name": "app", "image": "app:2"}]);
     let isolating = json!({"podSelector": {"matchLabels": labels}, "policyTypes": ["Ingress"]});
     let actuator =
         json!({"app.kubernetes.io/part-of": "picket", "app.kubernetes.io/component": "actuator"});
@@ -51,22 +50,13 @@ fn objects() -> Vec<Value> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn uninstall_lists_and_reverts_only_on_request() {
-    let (cluster, access) = serve_simulated_cluster(objects()).await;
-    let folder = tempfile::tempdir().unwrap();
-    let kubeconfig = folder.path().join("config");
-    std::fs::write(&kubeconfig, access).unwrap();
-    let uninstall = |arguments: &[&str]| {
-        let mut command = picket();
-        command.arg("uninstall").args(arguments);
-        command.env("KUBECONFIG", &kubeconfig);
-        command
-    };
-    let list = || {
-        let printed = run_successfully(&mut uninstall(&["--json"]));
-        let report: Value = serde_json::from_str(&printed).unwrap();
-        let rows = report["leftovers"].as_array().unwrap().iter();
-        let text = |row: &Value, key: &str| row[key].as_str().unwrap().to_owned();
-        Vec::from_iter(rows.map(|row| format!("{} {}", text(row, "name"), text(row, "left"))))
+    let cluster = simulated_cluster(objects());
+    let machine = Workstation::with_api_server(api_server(&cluster)).await;
+    let uninstall = |options: &str| machine.on_cluster(&format!("uninstall {options}"));
+    let list = || -> Vec<String> {
+        let report = uninstall("--json").json();
+        let describe = |row: &Value| format!("{} {}", text(&row["name"]), text(&row["left"]));
+        items(&report["leftovers"]).iter().map(describe).collect()
     };
     let read = |version: &str, kind: &str, name: &str| {
         let key = ObjectKey::new(version, kind, "lab", name);
@@ -74,8 +64,8 @@ async fn uninstall_lists_and_reverts_only_on_request() {
         store.get(&key).map(|object| (**object).clone())
     };
 
-    assert!(run_successfully(&mut uninstall(&[])).contains("scale to 3"));
-    assert_fails(&mut uninstall(&["--revert"]), "lab/actuator-0 still runs");
+    uninstall("").prints("scale to 3");
+    uninstall("--revert").fails("lab/actuator-0 still runs");
     assert_eq!(
         list(),
         [
@@ -88,13 +78,9 @@ async fn uninstall_lists_and_reverts_only_on_request() {
     );
 
     let actuator = ObjectKey::new("v1", "Pod", "lab", "actuator-0");
-    cluster
-        .lock()
-        .unwrap()
-        .store
-        .delete(&actuator, None)
-        .unwrap();
-    run_successfully(&mut uninstall(&["--revert", "--namespace", "lab"]));
+    let deleted = cluster.lock().unwrap().store.delete(&actuator, None);
+    deleted.unwrap();
+    uninstall("--revert --namespace lab").succeeds();
     assert_eq!(list(), [""; 0]);
     let cart = read("apps/v1", "Deployment", "cart").unwrap();
     assert_eq!(cart["spec"]["replicas"], 3);

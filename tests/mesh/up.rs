@@ -1,8 +1,13 @@
 //! Tests `picket up` from the command line.
 
-use crate::up_run::UpRun;
+use crate::json::{find, text};
+use crate::scripted::json_response;
+use crate::up_run::{DATA_DIR, Workstation, api_server, simulated_cluster};
+use picket::setup::wiring::Wiring;
+use picket_test_kit::{Run as _, assert_has};
 use serde_json::{Value, json};
-use std::time::Duration;
+use wiremock::matchers::path;
+use wiremock::{Mock, MockServer};
 
 fn crashing_pod(name: &str, since: &str, owner: &Value) -> Value {
     let ended = json!({"exitCode": 1, "message": "no such table: orders", "finishedAt": "2026-01-05T08:59:00Z"});
@@ -14,6 +19,10 @@ fn crashing_pod(name: &str, since: &str, owner: &Value) -> Value {
         "status": {"phase": "Running", "containerStatuses": [container],
             "conditions": [{"type": "Ready", "status": "False", "lastTransitionTime": since}]},
     })
+}
+
+fn broken_pod() -> Value {
+    crashing_pod("broken", "2026-01-05T08:00:00Z", &json!([]))
 }
 
 /// Returns an important Deployment whose only pod has just started to crash.
@@ -33,43 +42,6 @@ fn crashing_deployment() -> [Value; 3] {
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs nats-server"]
-async fn up_admits_only_the_printed_link_and_its_own_commands() {
-    let up = UpRun::start(Vec::new()).await;
-    let client = reqwest::Client::builder().redirect(reqwest::redirect::Policy::none());
-    let client = client.resolve("picket.localhost", up.listen.parse().unwrap());
-    let client = client.no_proxy().build().unwrap();
-    let me = || client.get(format!("http://{}/api/me", up.listen));
-    let (link, stranger) = up
-        .wait_until("the dashboard", Duration::from_secs(90), async || {
-            let printed = up.output_text("err");
-            let link = printed.split_once("Page: ")?.1.split(' ').next()?;
-            Some((link.to_owned(), me().send().await.ok()?))
-        })
-        .await;
-    assert_eq!(stranger.status(), 401);
-    assert!(stranger.text().await.unwrap().contains("dashboard/link"));
-    let wrong = client.get(format!("{link}0")).send().await.unwrap();
-    assert!(wrong.status() == 401 && !wrong.headers().contains_key("set-cookie"));
-    let opened = client.get(link).send().await.unwrap();
-    let cookie = opened.headers()["set-cookie"].to_str().unwrap();
-    let visitor = me().header("cookie", cookie.split(';').next().unwrap());
-    assert_eq!(visitor.send().await.unwrap().status(), 200);
-
-    let file = up.data_dir().join("picket.yaml");
-    let mut wiring = picket::setup::wiring::Wiring::load(&file).unwrap();
-    wiring.connect_bus().await.unwrap();
-    wiring.config.mesh.nats.password_file.clear();
-    assert!(wiring.connect_bus().await.is_err());
-    let mut ask = crate::run::picket();
-    crate::run::run_successfully(
-        ask.arg("--config")
-            .arg(file)
-            .args(["ask", "what is broken"]),
-    );
-}
-
-#[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs nats-server"]
 async fn up_prints_the_models_conclusion_under_an_old_problem() {
     let answer = json!({
         "found": true, "cause": "A migration is missing.", "command": "kubectl -n lab logs broken",
@@ -77,107 +49,93 @@ async fn up_prints_the_models_conclusion_under_an_old_problem() {
     });
     let message = json!({ "content": answer.to_string() });
     let reply = json!({ "choices": [{ "message": message, "finish_reason": "stop" }] });
-    let route = axum::routing::post(axum::Json(reply));
-    let server = crate::scripted::serve(axum::Router::new().route("/v1/chat/completions", route));
-    let url = format!("http://{}/v1", server.await);
-    let model = ["--model", "scripted", "--model-url", &url];
-    let pod = crashing_pod("broken", "2026-01-05T08:00:00Z", &json!([]));
-    let up = UpRun::start_with(vec![pod], &model).await;
+    let server = MockServer::start().await;
+    let mock = Mock::given(path("/v1/chat/completions")).respond_with(json_response(&reply));
+    server.register(mock).await;
+    let url = format!("{}/v1", server.uri());
+    let model = format!("--model scripted --model-url {url}");
+    let run = Workstation::with_objects(vec![broken_pod()]).await;
+    run.up(&model).await;
     let has_conclusion = |text: &str| {
         let lines = text.split_once("lab/Pod/broken").unwrap_or_default().1;
         lines.contains(">> Cause: A migration is missing.")
             && lines.contains(">> The model's command, unchecked: kubectl -n lab logs broken")
     };
-    let printed = async || has_conclusion(&up.output_text("out")).then_some(());
-    up.wait_until("a conclusion", Duration::from_secs(90), printed)
-        .await;
+    let is_printed = async || has_conclusion(&run.read("up.out"));
+    run.until("a conclusion", is_printed).await;
     let notice = format!("Model: scripted at {url}");
-    assert!(up.output_text("err").starts_with(&notice));
+    assert!(run.read("up.log").starts_with(&notice));
 
-    let printed = crate::run::run_successfully(up.once().args(model));
+    let printed = run.on_cluster(&format!("up --once {model}")).succeeds();
     assert!(has_conclusion(&printed), "{printed}");
     // The next run must ask again, and not show the conclusion of the last.
-    let nowhere = format!("{url}/nowhere");
-    let printed = crate::run::run_successfully(up.once().args(&model[..3]).arg(nowhere));
-    assert!(
-        printed.contains(">> No conclusion from scripted") && printed.contains("status 404"),
-        "{printed}"
-    );
+    let mut again = run.on_cluster(&format!("up --once {model}/nowhere"));
+    let printed = again.prints(">> No conclusion from scripted");
+    assert_has(&printed, &["status 404"]);
 }
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs nats-server"]
-async fn up_shows_cluster_problems_on_the_dashboard() {
-    let up = UpRun::start(vec![crashing_pod(
-        "broken",
-        "2026-01-05T08:00:00Z",
-        &json!([]),
-    )])
-    .await;
-    let incident = up
-        .wait_until(
-            "the broken pod is an incident",
-            Duration::from_secs(90),
-            async || {
-                let found = up
-                    .incidents()
-                    .into_iter()
-                    .find(|found| found["incident"]["service"] == "lab/lab/Pod/broken");
-                found.filter(|_| {
-                    let host = up.listen.replace("127.0.0.1", "picket.localhost");
-                    up.output_text("err")
-                        .contains(&format!("Page: http://{host}"))
-                })
-            },
-        )
-        .await;
-    assert_eq!(incident["was_there_before"], true);
-    assert!(
-        incident["decision"]
-            .as_str()
-            .unwrap()
-            .contains("kubectl -n lab logs broken"),
-        "{incident:#}"
-    );
-    let id = &incident["incident"]["id"];
-    up.wait_until(
-        "the store has the incident",
-        Duration::from_secs(30),
-        async || {
-            up.list_incidents(&["--since", "1d"])
-                .into_iter()
-                .find(|kept| kept["incident"]["id"] == *id)
-        },
-    )
-    .await;
-    let page = reqwest::get(format!("http://{}/", up.listen))
-        .await
-        .unwrap();
-    assert!(page.status().is_success());
+async fn up_shows_cluster_problems_on_a_dashboard_that_only_its_link_opens() {
+    let cluster = simulated_cluster(vec![broken_pod()]);
+    let run = Workstation::with_api_server(api_server(&cluster)).await;
+    let wiring = run.up("").await;
+    admits_only_the_printed_link(&run, &wiring.config.mesh.dashboard_listen).await;
+    admits_only_its_own_commands_to_the_bus(&run, wiring).await;
+    stores_an_old_problem_as_an_incident(&run).await;
 
     // A workload that breaks after the start pages a user.
-    crashing_deployment()
-        .into_iter()
-        .for_each(|object| up.create_object(object));
-    let log = up.data_dir().join("logs/observer.log");
-    let pages = up
-        .wait_until("a person is paged", Duration::from_secs(90), async || {
-            let text = std::fs::read_to_string(&log).unwrap();
-            let pages: Vec<String> = text
-                .lines()
-                .filter(|line| line.contains("roles::pager"))
-                .map(ToOwned::to_owned)
-                .collect();
-            Some(pages).filter(|pages| !pages.is_empty())
-        })
-        .await;
-    assert!(
-        pages.len() == 1 && pages[0].contains("Sev-1 lab/lab/cart"),
-        "{pages:?}"
-    );
-    let printed = up.stop_and_read_output();
-    assert!(
-        printed.contains("lab/Pod/broken  CrashLoopBackOff"),
-        "{printed}"
-    );
+    for object in crashing_deployment() {
+        cluster.lock().unwrap().store.create(object).unwrap();
+    }
+    let read_log = async || {
+        let log = run.read(&format!("{DATA_DIR}/logs/observer.log"));
+        log.contains("roles::pager").then_some(log)
+    };
+    let log = run.until("a person is paged", read_log).await;
+    let pages: Vec<_> = log.lines().filter(|l| l.contains("roles::pager")).collect();
+    assert_eq!(pages.len(), 1, "{pages:?}");
+    assert_has(pages[0], &["Sev-1 lab/lab/cart"]);
+    run.stop("up");
+    assert_has(&run.read("up.out"), &["lab/Pod/broken  CrashLoopBackOff"]);
+}
+
+async fn admits_only_the_printed_link(run: &Workstation, address: &str) {
+    let client = picket_http::client().resolve("picket.localhost", address.parse().unwrap());
+    let client = client.no_proxy().build().unwrap();
+    let get = |path: &str| client.get(format!("http://{address}{path}"));
+    let visit = async || {
+        let printed = run.read("up.log");
+        let link = printed.split_once("Page: ")?.1.split(' ').next()?;
+        Some((link.to_owned(), get("/api/me").send().await.ok()?))
+    };
+    let (link, stranger) = run.until("the dashboard", visit).await;
+    let host = address.replace("127.0.0.1", "picket.localhost");
+    assert!(link.starts_with(&format!("http://{host}")), "{link}");
+    assert!(get("/").send().await.unwrap().status().is_success());
+    assert_eq!(stranger.status(), 401);
+    assert_has(&stranger.text().await.unwrap(), &["dashboard/link"]);
+    let wrong = client.get(format!("{link}0")).send().await.unwrap();
+    assert!(wrong.status() == 401 && !wrong.headers().contains_key("set-cookie"));
+    let opened = client.get(link).send().await.unwrap();
+    let cookie = opened.headers()["set-cookie"].to_str().unwrap();
+    let visitor = get("/api/me").header("cookie", cookie.split(';').next().unwrap());
+    assert_eq!(visitor.send().await.unwrap().status(), 200);
+}
+
+async fn admits_only_its_own_commands_to_the_bus(run: &Workstation, mut wiring: Wiring) {
+    wiring.connect_bus().await.unwrap();
+    wiring.config.mesh.nats.password_file.clear();
+    assert!(wiring.connect_bus().await.is_err());
+    run.picket("ask 'what is broken'").succeeds();
+}
+
+async fn stores_an_old_problem_as_an_incident(run: &Workstation) {
+    let listed =
+        async || find(&run.incidents(), "/incident/service", "lab/lab/Pod/broken").cloned();
+    let record = run.until("the broken pod is an incident", listed).await;
+    assert_eq!(record["was_there_before"], true);
+    assert_has(text(&record["decision"]), &["kubectl -n lab logs broken"]);
+    run.picket("incident ls --json --since 1d")
+        .eventually_prints(&format!("\"id\": {}", record["incident"]["id"]));
 }

@@ -1,112 +1,52 @@
 //! Tests that this version opens what released versions stored.
 
-use crate::run::{free_port, picket};
+use crate::json::{item, items, text};
 use picket::setup::wiring::Wiring;
 use picket_core::config::{Config, Span};
 use picket_core::ports::Bus as _;
 use picket_inventory::History;
+use picket_test_kit::{Launcher, Run as _, free_address};
 use serde_json::Value;
 use std::path::Path;
-use std::process::{Child, Command, Output, Stdio};
-use std::time::{Duration, Instant};
 
-const STARTUP_TIMEOUT: Duration = Duration::from_secs(60);
-
-/// The processes of a mesh, which are stopped on drop.
-struct MeshProcesses {
-    parts: Vec<Child>,
-    folder: tempfile::TempDir,
-}
-
-impl MeshProcesses {
-    /// Unpacks what a released version has stored.
-    fn unpack(version: &str) -> Self {
-        let data = std::env::var_os("PICKET_DATA").unwrap();
-        let folder = tempfile::tempdir().unwrap();
-        let tar = Command::new("tar")
-            .arg("xJf")
-            .arg(Path::new(&data).join(format!("compat/{version}.tar.xz")))
-            .arg("-C")
-            .arg(folder.path())
-            .status();
-        assert!(tar.unwrap().success());
-        Self {
-            parts: Vec::new(),
-            folder,
-        }
-    }
-
-    /// Repeats a command until it succeeds, and returns what it printed.
-    fn wait_for_json(&self, args: &[&str]) -> Value {
-        let end = Instant::now() + STARTUP_TIMEOUT;
-        loop {
-            let answer = self.run_command(args);
-            if answer.status.success() {
-                return serde_json::from_slice(&answer.stdout).unwrap();
-            }
-            let error = String::from_utf8_lossy(&answer.stderr);
-            assert!(Instant::now() < end, "{args:?}: {error}");
-        }
-    }
-
-    fn start(&mut self, args: &[&str]) {
-        let log =
-            std::fs::File::create(self.folder.path().join(format!("{}.log", self.parts.len())))
-                .unwrap();
-        let mut part = picket();
-        part.arg("--config")
-            .arg(self.folder.path().join("picket.yaml"))
-            .args(args)
-            .current_dir(self.folder.path())
-            .env("PICKET_SUPERVISED", "1");
-        let part = part
-            .stdin(Stdio::piped())
-            .stdout(Stdio::null())
-            .stderr(log)
-            .spawn()
-            .unwrap();
-        self.parts.push(part);
-    }
-
-    fn run_command(&self, args: &[&str]) -> Output {
-        picket()
-            .arg("--config")
-            .arg(self.folder.path().join("picket.yaml"))
-            .args(args)
-            .current_dir(self.folder.path())
-            .output()
-            .unwrap()
-    }
-}
-
-impl Drop for MeshProcesses {
-    fn drop(&mut self) {
-        self.parts
-            .iter_mut()
-            .for_each(|part| drop(part.stdin.take()));
-        self.parts.iter_mut().for_each(|part| drop(part.wait()));
-    }
-}
-
-/// Reads the stored configuration, and moves it into this folder and to free ports.
-fn relocate_config(folder: &Path) -> Config {
-    let file = folder.join("picket.yaml");
-    let text = std::fs::read_to_string(&file).unwrap();
-    let pki = text
-        .lines()
-        .find_map(|line| line.trim().strip_prefix("pki_dir: "));
+/// Unpacks what a released version has stored, and moves its configuration to free ports.
+fn unpack(version: &str) -> (Launcher, Config) {
+    let data = std::env::var_os("PICKET_DATA").unwrap();
+    let archive = Path::new(&data).join(format!("compat/{version}.tar.xz"));
+    let mesh = Launcher::default();
+    mesh.command("tar", "xJf").arg(archive).succeeds();
+    let text = mesh.read("picket.yaml");
+    let mut lines = text.lines();
+    let pki = lines.find_map(|line| line.trim().strip_prefix("pki_dir: "));
     if let Some(before) = pki.unwrap().strip_suffix("/pki") {
-        std::fs::write(&file, text.replace(before, &folder.display().to_string())).unwrap();
+        let folder = mesh.folder().to_str().unwrap();
+        mesh.write("picket.yaml", text.replace(before, folder));
     }
-    let mut config = picket::setup::config_file::load(&file).unwrap();
-    config.mesh.nats_url = format!("nats://127.0.0.1:{}", free_port());
-    config
-        .mesh
-        .coordinators
-        .values_mut()
-        .for_each(|address| *address = format!("127.0.0.1:{}", free_port()));
-    std::fs::write(&file, serde_saphyr::to_string(&config).unwrap()).unwrap();
-    config
+    let mut config = picket::setup::config_file::load(&mesh.config_path()).unwrap();
+    config.mesh.nats_url = format!("nats://{}", free_address());
+    config.mesh.dashboard_listen = free_address();
+    for address in config.mesh.coordinators.values_mut() {
+        *address = free_address();
+    }
+    // The sample gets older every day.
+    config.store.keep_incidents = Span::from_s(3_650 * 86_400);
+    mesh.write("picket.yaml", serde_saphyr::to_string(&config).unwrap());
+    (mesh, config)
+}
+
+fn start_bus_and_nodes(mesh: &Launcher, config: &Config) {
+    let (_, port) = config.mesh.nats_url.rsplit_once(':').unwrap();
+    let bus = format!("bus --data data/nats --port {port}");
+    mesh.start_supervisor("bus", &mut mesh.picket(&bus));
+    for id in config.mesh.coordinators.keys() {
+        let node = format!("coordinator --id {id}");
+        mesh.start(&format!("node-{id}"), &mut mesh.picket(&node));
+    }
+}
+
+/// Repeats a command until it succeeds, and returns what it printed.
+fn wait_for_json(mesh: &Launcher, line: &str) -> Value {
+    mesh.picket(line).eventually_succeeds().json()
 }
 
 /// Returns the topics and values in the blocks of a JetStream stream, oldest first.
@@ -143,46 +83,17 @@ async fn republish_topics(config: &Path, topics: Vec<(String, Vec<u8>)>) {
 #[test]
 #[ignore = "needs PICKET_DATA, nats-server"]
 fn resumes_from_first_release_data() {
-    let mut mesh = MeshProcesses::unpack("a9c6639");
-    let config = relocate_config(mesh.folder.path());
-    let data = mesh.folder.path().join("data/nats").display().to_string();
-    let topics =
-        stored_topics(&Path::new(&data).join("jetstream/jetstream/$G/streams/PICKET_TOPICS/msgs"));
-    mesh.start(&[
-        "bus",
-        "--data",
-        &data,
-        "--port",
-        config.mesh.nats_url.rsplit(':').next().unwrap(),
-    ]);
-    for id in config.mesh.coordinators.keys() {
-        mesh.start(&["coordinator", "--id", &id.to_string()]);
-    }
-    let phases = mesh.wait_for_json(&["phase", "show", "--json"]);
-    assert_eq!(
-        (
-            &phases["sre"]["state"]["phase"],
-            &phases["sre"]["state"]["episodes"]
-        ),
-        (&"autonomous".into(), &12.into()),
-        "{phases:#}"
-    );
-    republish_topics(&mesh.folder.path().join("picket.yaml"), topics);
-    let incidents: Vec<Value> =
-        serde_json::from_slice(&mesh.run_command(&["incident", "ls", "--json"]).stdout).unwrap();
-    assert!(
-        incidents
-            .iter()
-            .any(|record| record["incident"]["id"] == "inc-sre-6b09-west-9"),
-        "{} incidents",
-        incidents.len()
-    );
-    let audit = mesh.run_command(&["audit", "verify"]);
-    assert!(
-        audit.status.success(),
-        "{}",
-        String::from_utf8_lossy(&audit.stdout)
-    );
+    let (mesh, config) = unpack("a9c6639");
+    let stream = "data/nats/jetstream/jetstream/$G/streams/PICKET_TOPICS/msgs";
+    let topics = stored_topics(&mesh.path(stream));
+    start_bus_and_nodes(&mesh, &config);
+    let state = &wait_for_json(&mesh, "phase show --json")["sre"]["state"];
+    assert_eq!(state["phase"], "autonomous", "{state:#}");
+    assert_eq!(state["episodes"], 12, "{state:#}");
+    republish_topics(&mesh.config_path(), topics);
+    let incidents = mesh.picket("incident ls --json").json();
+    item(&incidents, "/incident/id", "inc-sre-6b09-west-9");
+    mesh.picket("audit verify").succeeds();
 }
 
 /// Earlier releases showed an offer as an abstention. Its cause and action must stay.
@@ -222,16 +133,14 @@ fn assert_contains(new: &Value, old: &Value, path: &str) {
 #[test]
 #[ignore = "needs PICKET_DATA, nats-server"]
 fn gives_the_answers_of_the_second_format() {
-    assert_gives_stored_answers(&mut MeshProcesses::unpack("408cc86e"));
+    assert_gives_stored_answers("408cc86e");
 }
 
 #[test]
 #[ignore = "needs PICKET_DATA, nats-server"]
 fn gives_the_answers_of_the_third_format() {
-    let mut mesh = MeshProcesses::unpack("53310f7c");
-    assert_gives_stored_answers(&mut mesh);
-    let folder = mesh.folder.path().join("data/observer-sandbox");
-    let stored = std::fs::read_to_string(folder.join("history.jsonl")).unwrap();
+    let mesh = assert_gives_stored_answers("53310f7c");
+    let stored = mesh.read("data/observer-sandbox/history.jsonl");
     let history = History::restore(stored.as_bytes(), Default::default()).unwrap();
     let mut saved = Vec::new();
     history.save(&mut saved).unwrap();
@@ -242,52 +151,46 @@ fn gives_the_answers_of_the_third_format() {
 #[test]
 #[ignore = "needs PICKET_DATA, nats-server"]
 fn gives_the_answers_of_the_fourth_format() {
-    assert_gives_stored_answers(&mut MeshProcesses::unpack("18c3b9c6"));
+    assert_gives_stored_answers("18c3b9c6");
 }
 
 #[test]
 #[ignore = "needs PICKET_DATA, nats-server"]
 fn gives_the_answers_of_the_fifth_format() {
-    assert_gives_stored_answers(&mut MeshProcesses::unpack("5072c64b"));
+    assert_gives_stored_answers("5072c64b");
 }
 
 #[test]
 #[ignore = "needs PICKET_DATA, nats-server"]
 fn gives_the_answers_of_the_sixth_format() {
-    assert_gives_stored_answers(&mut MeshProcesses::unpack("4e01707e"));
+    assert_gives_stored_answers("4e01707e");
 }
 
 #[test]
 #[ignore = "needs PICKET_DATA, nats-server"]
 fn gives_the_answers_of_the_seventh_format() {
-    let mut mesh = MeshProcesses::unpack("c208dfe2");
-    assert_gives_stored_answers(&mut mesh);
-    let stored = std::fs::read(mesh.folder.path().join("answers/report.json")).unwrap();
-    let stored: Value = serde_json::from_slice(&stored).unwrap();
-    let report = mesh.wait_for_json(&["report", "--since", "3650d", "--json"]);
+    let mesh = assert_gives_stored_answers("c208dfe2");
+    let stored: Value = serde_json::from_str(&mesh.read("answers/report.json")).unwrap();
+    let report = wait_for_json(&mesh, "report --since 3650d --json");
     for count in ["pages", "incidents", "repairs"] {
         assert_eq!(report[count], stored[count], "{count}");
     }
 }
 
-fn assert_gives_stored_answers(mesh: &mut MeshProcesses) {
-    let folder = mesh.folder.path().to_owned();
-    let answer = |name: &str| std::fs::read(folder.join("answers").join(name)).unwrap();
-    let json = |name: &str| serde_json::from_slice::<Value>(&answer(name)).unwrap();
-    let mut config = relocate_config(&folder);
-    // The sample gets older every day.
-    config.store.keep_incidents = Span::from_s(3_650 * 86_400);
-    config.mesh.dashboard_listen = format!("127.0.0.1:{}", free_port());
-    let unused = format!("127.0.0.1:{}", free_port());
-    let write = |config: &Config| {
-        let text = serde_saphyr::to_string(config).unwrap();
-        std::fs::write(folder.join("picket.yaml"), text).unwrap();
+/// Returns the mesh, which still runs.
+fn assert_gives_stored_answers(version: &str) -> Launcher {
+    let (mesh, mut config) = unpack(version);
+    let answer = |name: &str| mesh.read(&format!("answers/{name}"));
+    let json = |name: &str| serde_json::from_str::<Value>(&answer(name)).unwrap();
+    start_bus_and_nodes(&mesh, &config);
+    // A running node soon demotes the agent of the third format, so this asks without a pause.
+    let began = std::time::Instant::now();
+    let phases = loop {
+        if let Some(phases) = mesh.picket("phase show --json").try_json() {
+            break phases;
+        }
+        assert!(began.elapsed().as_secs() < 60, "the node does not answer");
     };
-    write(&config);
-    let port = config.mesh.nats_url.rsplit(':').next().unwrap();
-    mesh.start(&["bus", "--data", "data/nats", "--port", port]);
-    mesh.start(&["coordinator", "--id", "1"]);
-    let phases = mesh.wait_for_json(&["phase", "show", "--json"]);
     for (agent, old) in json("phase-show.json").as_object().unwrap() {
         let (new, mut old) = (&phases[agent]["state"], old["state"].clone());
         // The coordinator's clock has moved on since the sample was taken.
@@ -296,35 +199,29 @@ fn assert_gives_stored_answers(mesh: &mut MeshProcesses) {
         then.clone_from(today);
         assert_contains(new, &old, agent);
     }
-    let policy = mesh.wait_for_json(&["policy", "show"]);
-    assert_contains(&policy, &json("policy-show.yaml"), "policy");
-    let file = folder
-        .join("answers/policy-show.yaml")
-        .display()
-        .to_string();
-    let checked = mesh.wait_for_json(&["policy", "check", &file, "--json"]);
-    assert_contains(&checked, &json("policy-show.yaml"), "policy file");
-    mesh.wait_for_json(&["incident", "ls", "--json"]);
-    mesh.start(&["dashboard"]);
-    let incidents = mesh.wait_for_json(&["incident", "ls", "--since", "3650d", "--json"]);
-    for old in json("incident-ls.json").as_array().unwrap() {
-        let id = &old["incident"]["id"];
-        let mut all = incidents.as_array().unwrap().iter();
-        let new = all.find(|new| new["incident"]["id"] == *id);
-        let new = new.unwrap_or_else(|| panic!("{id} is missing"));
+    let policy = json("policy-show.yaml");
+    assert_contains(&wait_for_json(&mesh, "policy show"), &policy, "policy");
+    let checked = wait_for_json(&mesh, "policy check answers/policy-show.yaml --json");
+    assert_contains(&checked, &policy, "policy file");
+    wait_for_json(&mesh, "incident ls --json");
+    mesh.start("dashboard", &mut mesh.picket("dashboard"));
+    let incidents = wait_for_json(&mesh, "incident ls --since 3650d --json");
+    for old in items(&json("incident-ls.json")) {
+        let id = text(&old["incident"]["id"]);
+        let new = item(&incidents, "/incident/id", id);
         // The mesh ran on for some seconds after it had given its answers.
         if old["incident"]["status"] == "resolved" {
-            assert_contains(new, &with_offer_in_todays_form(old), &id.to_string());
+            assert_contains(new, &with_offer_in_todays_form(old), id);
         }
     }
-    assert!(mesh.run_command(&["audit", "verify"]).status.success());
-    assert!(mesh.run_command(&["audit", "export"]).stdout == answer("audit-export.jsonl"));
+    mesh.picket("audit verify").succeeds();
+    assert!(mesh.picket("audit export").succeeds() == answer("audit-export.jsonl"));
 
-    config.mesh.coordinators = [(2, unused)].into();
-    write(&config);
-    let restored = mesh.run_command(&["restore", "coordinator.backup", "--id", "2"]);
-    assert!(restored.status.success(), "{restored:?}");
-    mesh.start(&["coordinator", "--id", "2"]);
-    let policy = mesh.wait_for_json(&["policy", "show"]);
-    assert_contains(&policy["limits"], &json("policy-show.yaml")["limits"], "");
+    config.mesh.coordinators = [(2, free_address())].into();
+    mesh.write("picket.yaml", serde_saphyr::to_string(&config).unwrap());
+    mesh.picket("restore coordinator.backup --id 2").succeeds();
+    mesh.start("restored", &mut mesh.picket("coordinator --id 2"));
+    let restored = wait_for_json(&mesh, "policy show");
+    assert_contains(&restored["limits"], &policy["limits"], "restored");
+    mesh
 }

@@ -13,7 +13,6 @@ use picket_lab::failpoint::{FAILPOINT_STEPS, FAILPOINTS_ENV_VAR};
 use run::DemoRun;
 use std::collections::BTreeMap;
 use std::path::Path;
-use std::time::Duration;
 
 /// The failpoints alternate between the actuators of these two clusters, so that the actions in
 /// both clusters can trigger them.
@@ -44,54 +43,27 @@ async fn actions_apply_at_most_once_across_crashes() {
         left.entry(CLUSTERS[n % 2]).or_default().push(step);
     }
     arm_next_failpoints(folder.path(), &mut left);
-    let run = DemoRun::start_with(
-        "demo",
-        31,
-        &[(FAILPOINTS_ENV_VAR, folder.path().as_os_str())],
-    );
-    let operator = run.operator_client().await;
-    run.wait_until(
-        "the actuators have died at every step",
-        Duration::from_secs(280),
-        async || arm_next_failpoints(folder.path(), &mut left).then_some(()),
-    )
-    .await;
-    let died = std::fs::read_dir(run.dir().join("logs"))
-        .unwrap()
-        .filter_map(Result::ok);
-    let died: usize = died
-        .map(|log| {
-            std::fs::read_to_string(log.path())
-                .unwrap_or_default()
-                .matches("failpoint hit")
-                .count()
-        })
-        .sum();
-    assert_eq!(died, FAILPOINT_STEPS.len(), "{}", run.output_text());
+    let failpoints = [(FAILPOINTS_ENV_VAR, folder.path().as_os_str())];
+    let run = DemoRun::start_with("--unattended --seed 31", &failpoints).await;
+    let all_have_fired = async || arm_next_failpoints(folder.path(), &mut left);
+    run.until("a death at every step", all_have_fired).await;
+    let deaths = run.logs(usize::MAX).matches("failpoint hit").count();
+    assert_eq!(deaths, FAILPOINT_STEPS.len());
 
-    let touched = |e: &LedgerEntry| {
-        e.history
-            .iter()
-            .any(|(_, state)| *state == EntryState::Claimed)
+    let claims = |entry: &LedgerEntry| {
+        let states = entry.history.iter().map(|(_, state)| *state);
+        states.filter(|state| *state == EntryState::Claimed).count()
     };
-    let entries = run
-        .wait_until(
-            "every claim is over or being watched",
-            Duration::from_secs(90),
-            async || {
-                let entries = operator.entries(1000).await.ok()?;
-                let settled = |e: &LedgerEntry| {
-                    e.state.is_terminal() || e.state == EntryState::Observing || e.paging
-                };
-                entries
-                    .iter()
-                    .filter(|e| touched(e))
-                    .all(settled)
-                    .then_some(entries)
-            },
-        )
+    let is_settled =
+        |e: &LedgerEntry| e.state.is_terminal() || e.state == EntryState::Observing || e.paging;
+    let read_claimed = async || {
+        let mut entries = run.operator.entries(1000).await.ok()?;
+        entries.retain(|entry| claims(entry) > 0);
+        entries.iter().all(is_settled).then_some(entries)
+    };
+    let claimed = run
+        .until("each claim is over or watched", read_claimed)
         .await;
-    let claimed: Vec<_> = entries.iter().filter(|e| touched(e)).collect();
     assert!(claimed.len() >= FAILPOINT_STEPS.len() / 2, "{claimed:#?}");
     for entry in &claimed {
         // The actuator can always tell whether the write happened, because the write also annotates
@@ -103,25 +75,7 @@ async fn actions_apply_at_most_once_across_crashes() {
             ),
             "{entry:#?}"
         );
-        assert_eq!(
-            entry
-                .history
-                .iter()
-                .filter(|(_, state)| *state == EntryState::Claimed)
-                .count(),
-            1
-        );
+        assert_eq!(claims(entry), 1, "{entry:#?}");
     }
-    let verified = run.command(&["audit", "verify"]);
-    assert!(
-        verified.status.success(),
-        "{}",
-        String::from_utf8_lossy(&verified.stderr)
-    );
-    let status = operator.status().await.unwrap();
-    assert!(
-        status.violations.values().all(|n| *n == 0),
-        "{:?}",
-        status.violations
-    );
+    run.assert_nothing_is_violated().await;
 }

@@ -401,7 +401,7 @@ mod tests {
         }
     }
 
-    /// `tests/recipes.rs` checks that the Collector accepts the configurations in the manual.
+    /// `tests/mesh/recipes.rs` checks that the Collector accepts the configurations in the manual.
     #[test]
     fn generated_files_match_docs() {
         let manual = include_str!("../../../docs/guides/telemetry.md");

@@ -1,103 +1,66 @@
 //! Tests the commands for single freezes, caps and mutes, as an admin and as two teams.
 
-use super::{NodeProcesses, json_output_of, run_command, stderr_text, stdout_of};
-use crate::run::picket;
-use picket_test_kit::eventually_blocking;
-use serde_json::{Value, json};
+use crate::json::{items, text};
+use crate::nodes::Nodes;
+use picket_test_kit::{Run as _, assert_lacks};
+use serde_json::json;
 
 #[test]
 fn each_team_ends_only_its_own_freezes_caps_and_mutes() {
-    let mut nodes = NodeProcesses::new();
-    let config = nodes.write_config(&[1]);
-    let issued = picket()
-        .args(["pki", "issue"])
-        .arg(nodes.path("pki"))
-        .args(["human:pay", "human:shop", "human:admin"])
-        .output()
-        .unwrap();
-    assert!(issued.status.success(), "{}", stderr_text(&issued));
-    nodes.start(&config, 1, &[]);
-    let run = |name: &str, line: &str, succeeds: bool, printed: &str| {
-        let out = picket()
-            .env("PICKET_AS", name)
-            .current_dir(nodes.folder.path())
-            .arg("--config")
-            .arg(&config)
-            .args(line.split(' '))
-            .output()
-            .unwrap();
-        let stdout = String::from_utf8_lossy(&out.stdout).into_owned();
-        let text = format!("{stdout}{}", stderr_text(&out));
-        let is_expected = out.status.success() == succeeds && text.contains(printed);
-        assert!(is_expected, "{name}: {line}: {text}");
-        stdout
-    };
+    let nodes = Nodes::running(&[1], "operator,pay,shop,admin");
+    let admin = |line: &str| nodes.as_person("admin", line);
+    let pay = |line: &str| nodes.as_person("pay", line);
+    let shop = |line: &str| nodes.as_person("shop", line);
     let freeze = "policy freeze --for 4h --why sale";
     let by_pattern = format!("{freeze} --namespace p*,bank");
-    eventually_blocking("the group accepts patterns", || {
-        let out = run_command(&config, &Vec::from_iter(by_pattern.split(' ')));
-        out.status.success().then_some(())
-    });
+    nodes.picket(&by_pattern).eventually_succeeds();
     for team in ["pay", "shop"] {
         let grant = format!("role grant operator human:{team} --namespaces {team}");
-        run("admin", &grant, true, "");
-        run(team, freeze, true, "it now matches no workload");
+        admin(&grant).succeeds();
+        let mut own_freeze = nodes.as_person(team, freeze);
+        own_freeze.prints("it now matches no workload");
     }
-    run("shop", &by_pattern, false, "is no operator");
+    shop(&by_pattern).fails("is no operator");
 
-    let part = run(
-        "pay",
-        "policy show",
-        true,
-        "warning: freezes.0: no workload",
-    );
-    assert!(part.contains("p*") && !part.contains("bank"), "{part}");
-    std::fs::write(nodes.path("part.json"), part).unwrap();
-    run(
-        "admin",
-        "policy set --force part.json",
-        false,
-        "a team's part",
-    );
+    let part = pay("policy show").exits(0, "warning: freezes.0: no workload");
+    assert!(part.stdout.contains("p*"), "{part}");
+    assert_lacks(&part.stdout, &["bank"]);
+    nodes.write("part.json", part.stdout);
+    admin("policy set --force part.json").fails("a team's part");
 
     // Helm's hook keeps the admin's freeze, so the preview must too.
-    let mut policy = json_output_of(&config, &["policy", "show"]);
+    let mut policy = nodes.picket("policy show").json();
     policy["freezes"] = json!([]);
     let values = json!({ "writes": { "enabled": true }, "policy": policy });
-    std::fs::write(nodes.path("values.json"), values.to_string()).unwrap();
-    let preview = "policy preview values.json --from-ledger";
-    run("admin", preview, true, "no differences");
-    run("admin", "policy set values.json", false, "helm upgrade");
+    nodes.write("values.json", values.to_string());
+    admin("policy preview values.json --from-ledger").prints("no differences");
+    admin("policy set values.json").fails("helm upgrade");
 
-    let cap = run("pay", "policy cap --at-most assist --json", true, "");
-    let cap: Value = serde_json::from_str(&cap).unwrap();
-    let end_cap = format!("policy end {}", cap["id"].as_str().unwrap());
-    run("shop", &end_cap, false, "no freeze or cap");
-    run("pay", "policy thaw", true, "a freeze from the policy stays");
-    run("admin", "policy thaw", true, "freezes ended: 1");
-    run("pay", &end_cap, true, "ended: at most assist");
-    let left = stdout_of(&config, &["policy", "ls"]);
-    let is_right = left.contains("human:shop") && !left.contains("pay") && !left.contains("bank");
-    assert!(is_right, "{left}");
+    let cap = pay("policy cap --at-most assist --json").json();
+    let end_cap = format!("policy end {}", cap["id"]);
+    shop(&end_cap).fails("no freeze or cap");
+    pay("policy thaw").exits(0, "a freeze from the policy stays");
+    admin("policy thaw").prints("freezes ended: 1");
+    pay(&end_cap).prints("ended: at most assist");
+    let left = nodes.picket("policy ls").prints("human:shop");
+    assert_lacks(&left, &["pay", "bank"]);
 
-    let exact = format!("{freeze} --namespace bank --json");
-    run("admin", &exact, true, r#""namespace": "bank""#);
-    let listed = json_output_of(&config, &["policy", "ls", "--json"]);
-    for one in listed.as_array().unwrap() {
-        stdout_of(&config, &["policy", "end", one["id"].as_str().unwrap()]);
+    admin(&format!("{freeze} --namespace bank --json")).prints(r#""namespace": "bank""#);
+    for listed in items(&nodes.json("policy ls")) {
+        let id = text(&listed["id"]);
+        nodes.picket("policy end").arg(id).succeeds();
     }
-    run("admin", "policy ls", true, "no freezes or caps");
+    admin("policy ls").prints("no freezes or caps");
 
-    run("pay", "incident mute --why move", false, "required");
+    pay("incident mute --why move").exits(2, "required");
     let mute = "incident mute --namespace pay --why move --json";
-    run("shop", mute, false, "is no operator");
-    let mute: Value =
-        serde_json::from_str(&run("pay", mute, true, "warning: no workload")).unwrap();
-    let unmute = format!("incident unmute {}", mute["id"].as_str().unwrap());
-    run("shop", "incident mutes", true, "nothing is muted");
-    run("shop", &unmute, false, "there is no mute");
-    run("admin", "incident mutes", true, "human:pay");
-    run("pay", &unmute, true, "ended");
-    run("admin", "incident mutes", true, "nothing is muted");
-    run("pay", "restart pay/api --yes", false, "allow_requests");
+    shop(mute).fails("is no operator");
+    let mute = pay(mute).exits(0, "warning: no workload").json();
+    let unmute = format!("incident unmute {}", mute["id"]);
+    shop("incident mutes").prints("nothing is muted");
+    shop(&unmute).fails("there is no mute");
+    admin("incident mutes").prints("human:pay");
+    pay(&unmute).prints("ended");
+    admin("incident mutes").prints("nothing is muted");
+    pay("restart pay/api --yes").fails("allow_requests");
 }

@@ -1,16 +1,14 @@
 //! What an observer reads over its link, and what it reads inside its cluster.
 
-use super::{TestHub, observer, within_a_minute};
+use super::{TestHub, error_logs, link, observer, send_logs_until};
 use crate::gateways::random_line;
-use crate::run::free_port;
-use picket::roles::hub::link::ClusterBus;
-use picket::roles::hub::link::wire::{self, Call, Pull, Reply};
 use picket::setup::wiring::Wiring;
 use picket_adapters::conformance::gauge_batch;
 use picket_core::action::Digest;
 use picket_core::ids::Principal;
 use picket_core::ports::{Bus as _, Subscription};
-use serde_json::json;
+use picket_test_kit::free_address;
+use serde_json::{Value, json};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
@@ -43,54 +41,26 @@ async fn counting_proxy(hub: String) -> (String, Arc<AtomicUsize>) {
 #[ignore = "needs nats-server"]
 async fn observer_reads_from_the_hub_only_what_no_gateway_has() {
     const RANDOM_BYTES: usize = 4_000;
-    let mut hub = TestHub::start();
-    let east = hub.join("east", "east").await;
-    let text = std::fs::read_to_string(hub.path("east.yaml")).unwrap();
+    let hub = TestHub::start();
+    let east = hub.join("east").await;
+    let mut config: Value = serde_json::from_str(&hub.read("east.yaml")).unwrap();
+    let copies = free_address();
+    config["hub"] = json!({ "join": hub.address, "copies_listen": copies, "copies_from": copies });
+    hub.write("east.yaml", config.to_string());
+    hub.start_gateway("east");
     let (proxy, received) = counting_proxy(hub.address.clone()).await;
-    let copies = format!("127.0.0.1:{}", free_port());
-    let keys = format!("hub: {{ copies_listen: '{copies}', copies_from: '{copies}',");
-    let text = text.replace("hub: {", &keys);
-    std::fs::write(hub.path("east.yaml"), &text).unwrap();
-    std::fs::write(
-        hub.path("observer.yaml"),
-        text.replace(&hub.address, &proxy),
-    )
-    .unwrap();
-    hub.spawn("east", &["gateway"]);
+    config["hub"]["join"] = proxy.into();
+    hub.write("observer.yaml", config.to_string());
 
-    let name = json!({ "key": "service.name", "value": { "stringValue": "cart" } });
-    let record = |_| {
-        let line = random_line(2 * RANDOM_BYTES / 10);
-        json!({ "severityNumber": 17, "body": { "stringValue": line } })
-    };
-    let records: Vec<_> = (0..10).map(record).collect();
-    let logs = json!({ "resourceLogs": [{
-        "resource": { "attributes": [name] }, "scopeLogs": [{ "logRecords": records }],
-    }] });
-    let url = format!("http://{}/v1/logs", east.config.mesh.otlp_http_listen);
-    let http = reqwest::Client::builder().no_proxy().build().unwrap();
-    within_a_minute("the gateway accepts", async || {
-        let request = http.post(&url).bearer_auth("the-token-of-the-senders");
-        request
-            .json(&logs)
-            .send()
-            .await
-            .ok()?
-            .error_for_status()
-            .ok()
-    })
-    .await;
+    let lines = [(); 10].map(|()| random_line(2 * RANDOM_BYTES / 10));
+    send_logs_until(200, &east, &error_logs(&lines)).await;
     // This replica serves no copies.
-    let other = ClusterBus::connect(&east, &Principal::Gateway)
-        .await
-        .unwrap();
+    let other = link(&east, &Principal::Gateway).await;
     let gauge = gauge_batch("east", 1);
     other.publish(&gauge, &Digest::of(b"1")).await.unwrap();
 
     let wiring = Wiring::load(&hub.path("observer.yaml")).unwrap();
-    let bus = ClusterBus::connect(&wiring, &observer("east"))
-        .await
-        .unwrap();
+    let bus = link(&wiring, &observer("east")).await;
     let from = Subscription {
         durable: "observer".to_owned(),
         filter: "telemetry.east.>".to_owned(),
@@ -108,38 +78,8 @@ async fn observer_reads_from_the_hub_only_what_no_gateway_has() {
     assert_eq!(batches, stored);
     assert!(bytes < RANDOM_BYTES / 4, "{bytes}");
 
-    let gateway = hub.children.last_mut().unwrap();
-    gateway.kill().unwrap();
-    gateway.wait().unwrap();
+    hub.kill("gateway");
     let (batches, bytes) = pull().await;
     assert_eq!(batches, stored);
     assert!(bytes > RANDOM_BYTES, "{bytes}");
-}
-
-/// The first calls of a cluster that still runs 0.1.0.
-#[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs nats-server"]
-async fn hub_takes_and_returns_telemetry_as_json() {
-    let hub = TestHub::start();
-    let east = hub.join("east", "east").await;
-    let Ok(ClusterBus::Link(link)) = ClusterBus::connect(&east, &observer("east")).await else {
-        panic!("the cluster has no link");
-    };
-    let json = wire::to_json(&gauge_batch("east", 1));
-    let publish = Call::Publish {
-        batch: json.clone(),
-        dedupe: Digest::of(b"1"),
-    };
-    link.call(publish).await.unwrap();
-    let pull = Call::Pull(Pull {
-        durable: "observer".to_owned(),
-        filter: "telemetry.east.>".to_owned(),
-        done: None,
-        max: 10,
-        wait_ms: 2_000,
-    });
-    let Ok(Reply::Deliveries(batches)) = link.call(pull).await else {
-        panic!("the hub returns no JSON");
-    };
-    assert_eq!(batches[0].1, Ok(json));
 }

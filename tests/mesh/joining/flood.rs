@@ -1,16 +1,16 @@
 //! What still reaches the hub while a cluster floods it with logs.
 
-use super::{TestHub, within_a_minute};
-use crate::gateways::log_request;
-use picket::roles::hub::link::ClusterBus;
+use super::{TestHub, link, publish_gauge, send, send_logs_until};
+use crate::gateways::{log_request, stored_telemetry, wait_for_report};
 use picket_adapters::clock::wall_clock;
 use picket_adapters::conformance::gauge_batch;
 use picket_core::action::Digest;
 use picket_core::ids::{Principal, ServiceId};
 use picket_core::parts::Part;
-use picket_core::ports::{Bus as _, PortError, Subscription};
+use picket_core::ports::{Bus as _, PortError};
 use picket_core::signal::{LogRecord, Signal, SignalKind};
 use picket_core::topics;
+use picket_test_kit::eventually;
 use serde_json::{Value, json};
 
 /// Returns the metrics of a container that has restarted every second since `began_s`.
@@ -34,45 +34,30 @@ fn crash_loop(began_s: i64) -> Value {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs nats-server"]
 async fn fault_is_found_with_logs_at_ten_times_the_quota() {
-    let mut hub = TestHub::start();
-    let east = hub.join("east", "east").await;
-    hub.spawn("east", &["gateway"]);
-    hub.spawn("hub", &["agent", "--kind", "sre"]);
-    let http = reqwest::Client::builder().no_proxy().build().unwrap();
-    let post = async |signal: &str, body: Value| {
-        let url = format!("http://{}/v1/{signal}", east.config.mesh.otlp_http_listen);
-        let request = http.post(url).bearer_auth("the-token-of-the-senders");
-        Some(request.json(&body).send().await.ok()?.status().as_u16())
-    };
-    within_a_minute("the gateway accepts", async || {
-        (post("logs", log_request(1)).await == Some(200)).then_some(())
-    })
-    .await;
+    let hub = TestHub::start();
+    let east = hub.join("east").await;
+    hub.start_gateway("east");
+    hub.launcher
+        .start("agent", &mut hub.picket("agent --kind sre"));
+    send_logs_until(200, &east, &log_request(1)).await;
     // The quota of a whole hour is 839 kB, and each request has 200 kB.
-    let mut answer = None;
+    let mut status = 0;
     for _ in 0..42 {
-        answer = post("logs", log_request(50)).await;
+        status = send(&east, "logs", &log_request(50)).await;
     }
-    assert_eq!(answer, Some(429));
+    assert_eq!(status, 429);
 
-    let bus = hub.wiring().connect_bus().await.unwrap();
-    let (cart, began_s) = (
-        ServiceId::new("east", "shop", "cart"),
-        wall_clock().0 / 1_000,
-    );
-    within_a_minute("the incident", async || {
-        post("logs", log_request(1)).await?;
-        assert_eq!(post("metrics", crash_loop(began_s)).await, Some(200));
+    let bus = hub.bus().await;
+    let cart = ServiceId::new("east", "shop", "cart");
+    let began_s = wall_clock().0 / 1_000;
+    eventually("the incident", async || {
+        send(&east, "logs", &log_request(1)).await;
+        assert_eq!(send(&east, "metrics", &crash_loop(began_s)).await, 200);
         let mut records = topics::INCIDENT.all().read(&bus).await.ok()?;
         records.find(|one| one.incident.service == cart)
     })
     .await;
-    within_a_minute("the hub reports the blind spot", async || {
-        let report = bus.get(&Part::Hub.topic(), 0).await.ok()??;
-        let report = String::from_utf8(report.value).ok()?;
-        report.contains("cluster_quota_logs_spans").then_some(())
-    })
-    .await;
+    wait_for_report(&bus, Part::Hub, "cluster_quota_logs_spans").await;
 }
 
 /// A sender repeats all batches of a refused request.
@@ -80,10 +65,7 @@ async fn fault_is_found_with_logs_at_ten_times_the_quota() {
 #[ignore = "needs nats-server"]
 async fn hub_takes_the_event_of_a_refused_request_once() {
     let hub = TestHub::start();
-    let east = hub.join("east", "east").await;
-    let link = ClusterBus::connect(&east, &Principal::Gateway)
-        .await
-        .unwrap();
+    let link = link(&hub.join("east").await, &Principal::Gateway).await;
     let mut batch = gauge_batch("east", 1);
     let resource = batch.signals[0].resource().clone();
     let log = |key: &str| {
@@ -108,20 +90,10 @@ async fn hub_takes_the_event_of_a_refused_request_once() {
         let error = link.publish(&batch, &Digest::of(b"2")).await.unwrap_err();
         assert!(matches!(error, PortError::Full { .. }), "{error}");
     }
-    let gauge = gauge_batch("east", 1);
-    link.publish(&gauge, &Digest::of(b"3")).await.unwrap();
+    publish_gauge(&link, "east", 3).await.unwrap();
 
-    let bus = hub.wiring().connect_bus().await.unwrap();
-    let all = Subscription {
-        durable: "test".to_owned(),
-        filter: "telemetry.east.>".to_owned(),
-    };
-    let stored = within_a_minute("three batches", async || {
-        bus.pull(&all, 10, 1_000)
-            .await
-            .ok()
-            .filter(|stored| stored.len() == 3)
-    })
-    .await;
+    let bus = hub.bus().await;
+    let read = async || Some(stored_telemetry(&bus, "east").await).filter(|all| all.len() == 3);
+    let stored = eventually("three batches", read).await;
     assert_eq!(stored[1].batch().unwrap().signals, [event]);
 }

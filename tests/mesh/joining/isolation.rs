@@ -1,7 +1,6 @@
 //! What one cluster's real certificates cannot do to another cluster.
 
-use super::{TestHub, observer};
-use picket::roles::hub::link::ClusterBus;
+use super::{TestHub, link, observer, publish_gauge};
 use picket_adapters::conformance::{gauge_batch, gauge_value};
 use picket_coordinator_client::CoordinatorClient;
 use picket_core::action::Digest;
@@ -53,19 +52,14 @@ fn subscription(filter: &str) -> Subscription {
 async fn cluster_neither_reads_nor_forges_the_data_of_another() {
     let hub = TestHub::start();
     // The one name begins with the other.
-    let (east, other) = (hub.join("a", "east").await, hub.join("b", "east-2").await);
-    let own = ClusterBus::connect(&east, &observer("east")).await.unwrap();
-    let theirs = ClusterBus::connect(&other, &observer("east-2"))
-        .await
-        .unwrap();
+    let (east, other) = (hub.join("east").await, hub.join("east-2").await);
+    let own = link(&east, &observer("east")).await;
+    let theirs = link(&other, &observer("east-2")).await;
 
     // Both use the same key for their batches, and the same name for their subscriptions.
-    let key = Digest::of(b"1");
-    own.publish(&gauge_batch("east", 1), &key).await.unwrap();
-    theirs
-        .publish(&gauge_batch("east-2", 2), &key)
-        .await
-        .unwrap();
+    publish_gauge(&own, "east", 1).await.unwrap();
+    let (batch, key) = (gauge_batch("east-2", 2), Digest::of(b"1"));
+    theirs.publish(&batch, &key).await.unwrap();
     for (bus, cluster, value) in [(&own, "east", 1), (&theirs, "east-2", 2)] {
         let from = subscription(&format!("telemetry.{cluster}.>"));
         let pulled = bus.pull(&from, 10, 2_000).await.unwrap();
@@ -126,13 +120,11 @@ async fn cluster_neither_reads_nor_forges_the_data_of_another() {
     ] {
         assert_refused(own.put(&topic, value).await);
     }
-    let gateway = ClusterBus::connect(&east, &Principal::Gateway)
-        .await
-        .unwrap();
+    let gateway = link(&east, &Principal::Gateway).await;
     assert_refused(gateway.put("marker.east", Vec::new()).await);
     assert_refused(gateway.latest("marker.east", 0).await);
     let actuator = Principal::Actuator("east".into());
-    let actuator = ClusterBus::connect(&east, &actuator).await.unwrap();
+    let actuator = link(&east, &actuator).await;
     let stored = include_str!("../../fixtures/stored/audit.json");
     let record = serde_json::from_str::<Vec<AuditRecord>>(stored)
         .unwrap()
@@ -146,10 +138,7 @@ async fn cluster_neither_reads_nor_forges_the_data_of_another() {
 #[ignore = "needs nats-server"]
 async fn cluster_takes_no_lease_and_changes_no_phase_elsewhere() {
     let hub = TestHub::start();
-    let (east, west) = (
-        hub.join("east", "east").await,
-        hub.join("west", "west").await,
-    );
+    let (east, west) = (hub.join("east").await, hub.join("west").await);
     let theirs = west.coordinator_client(&observer("west")).unwrap();
     theirs.submit_once(Command::Register).await.unwrap();
     for role in [observer("east"), Principal::Actuator("east".into())] {
@@ -191,18 +180,14 @@ async fn cluster_takes_no_lease_and_changes_no_phase_elsewhere() {
 #[ignore = "needs nats-server"]
 async fn cluster_fills_only_its_own_share_of_the_bus() {
     let hub = TestHub::start();
-    let (east, west) = (
-        hub.join("east", "east").await,
-        hub.join("west", "west").await,
-    );
-    let noisy = ClusterBus::connect(&east, &observer("east")).await.unwrap();
+    let (east, west) = (hub.join("east").await, hub.join("west").await);
+    let noisy = link(&east, &observer("east")).await;
     let (mut batches, mut shards) = (0, 0);
     // The share of each stream is 839 kB, and metrics may take 60 % of it at once.
     let error = loop {
         batches += 1;
         assert!(batches < 2_000, "the hub should limit the telemetry");
-        let key = Digest::of(&bytes(&batches));
-        if let Err(error) = noisy.publish(&gauge_batch("east", batches), &key).await {
+        if let Err(error) = publish_gauge(&noisy, "east", batches).await {
             break error;
         }
     };
@@ -218,15 +203,12 @@ async fn cluster_fills_only_its_own_share_of_the_bus() {
     assert_eq!(shards, 8);
     shard(0).await.unwrap();
 
-    let quiet = ClusterBus::connect(&west, &observer("west")).await.unwrap();
-    quiet
-        .publish(&gauge_batch("west", 1), &Digest::of(b"1"))
-        .await
-        .unwrap();
+    let quiet = link(&west, &observer("west")).await;
+    publish_gauge(&quiet, "west", 1).await.unwrap();
     quiet
         .put("inventory.west.pods.0", vec![0; 100_000])
         .await
         .unwrap();
-    let stored = hub.wiring().connect_bus().await.unwrap();
+    let stored = hub.bus().await;
     assert_eq!(stored.latest("inventory.", 0).await.unwrap().len(), 9);
 }

@@ -1,14 +1,16 @@
 //! Tests that `--fail-on` passes only what the scan has checked.
 
-use super::{folder, manifests, scan, write};
+use super::{folder, manifests, scan};
+use crate::json::text;
+use picket_test_kit::{Run as _, assert_has};
 use serde_json::{Value, json};
 
 /// Returns the exit status and the report of SecOps about these objects.
 fn gate(objects: &[Value], arguments: &str) -> (i32, Value) {
     let folder = folder();
-    write(folder.path(), &[("a.json", &json!(objects).to_string())]);
-    let (status, output, errors) = scan(folder.path(), &format!("a.json --json {arguments}"));
-    (status, serde_json::from_str(&output).expect(&errors))
+    folder.write("a.json", json!(objects).to_string());
+    let outcome = scan(&folder, &format!("a.json --json {arguments}")).run();
+    (outcome.code.unwrap(), outcome.json())
 }
 
 fn findings<'a>(report: &'a Value, check: &str) -> Vec<&'a Value> {
@@ -90,40 +92,20 @@ fn a_route_is_an_entrance() {
     let under =
         |parent: Value| json!({"parentRefs": [parent], "rules": [{"backendRefs": backends}]});
     let through = |gateways: Value| json!({"gateways": gateways, "http": [{"route": [{"destination": {"host": "web.lab.svc.cluster.local"}}]}]});
-    let (public, of_mesh) = (
-        json!({"name": "public"}),
-        json!({"kind": "Service", "name": "web"}),
-    );
+    let public = json!({"name": "public"});
+    let of_mesh = json!({"kind": "Service", "name": "web"});
     let services = json!({"routes": [{"services": backends}]});
+    let (openshift, istio) = ("route.openshift.io/v1", "networking.istio.io/v1");
+    let traefik = "traefik.io/v1alpha1";
     for (version, kind, spec, is_entrance) in [
         (gateway, "HTTPRoute", under(public.clone()), true),
         (gateway, "GRPCRoute", under(public), true),
         (gateway, "HTTPRoute", under(of_mesh), false),
-        (
-            "route.openshift.io/v1",
-            "Route",
-            json!({"to": {"name": "web"}}),
-            true,
-        ),
-        (
-            "traefik.io/v1alpha1",
-            "IngressRoute",
-            services.clone(),
-            true,
-        ),
+        (openshift, "Route", json!({"to": {"name": "web"}}), true),
+        (traefik, "IngressRoute", services.clone(), true),
         ("projectcontour.io/v1", "HTTPProxy", services, true),
-        (
-            "networking.istio.io/v1",
-            "VirtualService",
-            through(json!(["public"])),
-            true,
-        ),
-        (
-            "networking.istio.io/v1",
-            "VirtualService",
-            through(json!(["mesh"])),
-            false,
-        ),
+        (istio, "VirtualService", through(json!(["public"])), true),
+        (istio, "VirtualService", through(json!(["mesh"])), false),
     ] {
         let [workload, service] = manifests();
         let (_, report) = gate(&[workload, service, object(version, kind, &spec)], "--all");
@@ -169,12 +151,7 @@ fn a_variable_is_not_checked_by_its_default() {
     ] {
         let (status, report) = gate(&[object], "--fail-on high");
         assert_eq!(status, 1, "{field}");
-        assert!(
-            report["skipped"][0]["why"]
-                .as_str()
-                .unwrap()
-                .contains(field)
-        );
+        assert_has(text(&report["skipped"][0]["why"]), &[field]);
     }
 }
 
@@ -186,28 +163,19 @@ fn a_policy_that_allows_everything_is_no_policy() {
         policy["metadata"]["name"] = json!(name);
         policy
     };
-    let (allow, deny) = (
-        policy("allow", json!([{}]), json!([{}])),
-        policy("deny", json!([]), json!([])),
-    );
+    let allow = policy("allow", json!([{}]), json!([{}]));
+    let deny = policy("deny", json!([]), json!([]));
+    let any_namespace = json!([{"from": [{"namespaceSelector": {}}]}]);
     let everywhere = json!([{"ipBlock": {"cidr": "0.0.0.0/0"}}]);
     let https = json!([{"ports": [{"port": 443}]}]);
     let cilium = json!({"endpointSelector": {}, "ingress": [{"fromEntities": ["all"]}], "egress": [{"toEntities": ["all"]}]});
+    let cilium = object("cilium.io/v2", "CiliumNetworkPolicy", &cilium);
+    let wide = policy("a", any_namespace, json!([{"to": everywhere}]));
     for (policies, severity) in [
         (vec![allow.clone()], Some("medium")),
         (vec![allow, deny.clone()], Some("medium")),
-        (
-            vec![policy(
-                "a",
-                json!([{"from": [{"namespaceSelector": {}}]}]),
-                json!([{"to": everywhere}]),
-            )],
-            Some("medium"),
-        ),
-        (
-            vec![object("cilium.io/v2", "CiliumNetworkPolicy", &cilium)],
-            Some("medium"),
-        ),
+        (vec![wide], Some("medium")),
+        (vec![cilium], Some("medium")),
         (vec![policy("a", https.clone(), json!([{}]))], Some("low")),
         (vec![policy("a", https.clone(), https), deny], None),
     ] {

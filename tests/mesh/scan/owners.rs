@@ -1,13 +1,14 @@
 //! What values, Argo CD, Flux, KEDA and operators make of a manifest.
 
-use super::{checks, folder, manifests, records, scan, scan_json, write};
+use super::{checks, folder, manifests, records, scan};
+use picket_test_kit::{Launcher, Run as _};
 use serde_json::{Value, json};
 use std::path::Path;
 
 const PRODUCTION: &str = "environments/production/values.yaml";
 
 /// Returns a folder with case 57 in `repo`. Its workload has the name of the release.
-fn repository() -> tempfile::TempDir {
+fn repository() -> Launcher {
     let case = Path::new(env!("CARGO_MANIFEST_DIR"))
         .join("tests/fixtures/cases/57-values-in-a-folder-of-their-own");
     let folder = folder();
@@ -15,10 +16,10 @@ fn repository() -> tempfile::TempDir {
         let name = file.strip_prefix(&case).unwrap().to_str().unwrap();
         let text = std::fs::read_to_string(&file).unwrap();
         let text = text.replace("  name: web", "  name: {{ .Release.Name }}");
-        write(folder.path(), &[(name, text.as_str())]);
+        folder.write(name, text);
     }
     let remote = "[remote \"origin\"]\nurl = git@git.example:shop/deploy.git";
-    write(folder.path(), &[("repo/.git/config", remote)]);
+    folder.write("repo/.git/config", remote);
     folder
 }
 
@@ -28,40 +29,25 @@ fn repository() -> tempfile::TempDir {
 fn values_are_used_or_listed() {
     let folder = repository();
     let safe = "securityContext: {privileged: false}";
-    write(folder.path(), &[("repo/charts/web/safe.yaml", safe)]);
-    for (arguments, expected, message) in [
-        ("repo", 1, "production/values.yaml: it looks like"),
-        ("repo/charts", 1, "safe.yaml: it looks like"),
-        ("repo --values FILE", 1, "is met by 1 finding"),
-        (
-            "repo --values FILE --values repo/charts/web/safe.yaml",
-            0,
-            "",
-        ),
-        ("repo/charts --values values.yaml", 0, "safe.yaml"),
-        ("repo --values none.yaml", 1, "none.yaml: cannot be read"),
-        ("- --values FILE", 1, "--values needs a chart"),
-    ] {
-        let arguments = arguments.replace("FILE", &format!("repo/{PRODUCTION}"));
-        let (status, _, errors) = scan(folder.path(), &format!("{arguments} --fail-on high"));
-        assert!(
-            status == expected && errors.contains(message),
-            "{arguments}: {status} {errors}"
-        );
-    }
+    folder.write("repo/charts/web/safe.yaml", safe);
+    let gate = |arguments: &str| scan(&folder, &format!("{arguments} --fail-on high"));
+    let values = format!("--values repo/{PRODUCTION}");
+    gate("repo").fails("production/values.yaml: it looks like");
+    gate("repo/charts").fails("safe.yaml: it looks like");
+    gate(&format!("repo {values}")).fails("is met by 1 finding");
+    gate(&format!("repo {values} --values repo/charts/web/safe.yaml")).succeeds();
+    gate("repo/charts --values values.yaml").exits(0, "safe.yaml");
+    gate("repo --values none.yaml").fails("none.yaml: cannot be read");
+    gate(&format!("- {values}")).fails("--values needs a chart");
 }
 
 #[test]
 fn values_without_a_chart_neither_fail_nor_pass_a_gate() {
     let folder = folder();
-    write(folder.path(), &[("values.yaml", "image: app:2")]);
-    for (path, expected) in [(".", 0), ("values.yaml", 1)] {
-        let (status, _, errors) = scan(folder.path(), &format!("{path} --fail-on critical"));
-        assert!(
-            status == expected && errors.contains("values.yaml: it looks like"),
-            "{path}: {status} {errors}"
-        );
-    }
+    folder.write("values.yaml", "image: app:2");
+    let note = "values.yaml: it looks like";
+    scan(&folder, ". --fail-on critical").exits(0, note);
+    scan(&folder, "values.yaml --fail-on critical").fails(note);
 }
 
 #[test]
@@ -84,28 +70,20 @@ fn a_local_chart_is_scanned_as_its_owner_installs_it() {
     let relative = json!({"valueFiles": [format!("../../{PRODUCTION}")]});
     let overridden = json!({"valueFiles": ["$own/environments/production/*.yaml"],
         "parameters": [{"name": "securityContext.privileged", "value": "false"}]});
+    let foreign = argo("https://git.example/a/b", relative.clone());
+    let outside = argo(url, json!({"valueFiles": ["/../values.yaml"]}));
     for (owner, is_privileged, gap) in [
-        (argo(url, relative.clone()), true, ""),
+        (argo(url, relative), true, ""),
         (argo(url, overridden), false, ""),
-        (
-            argo("https://git.example/a/b", relative),
-            false,
-            "has not rendered",
-        ),
-        (
-            argo(url, json!({"valueFiles": ["/../values.yaml"]})),
-            false,
-            "not found in this repository",
-        ),
+        (foreign, false, "has not rendered"),
+        (outside, false, "not found in this repository"),
         (flux("ConfigMap"), false, ""),
         (flux("Secret"), true, "the Secret safe"),
     ] {
         let text = format!("{owner}\n---\n{safe}");
-        write(folder.path(), &[("repo/apps/till.yaml", text.as_str())]);
-        let report = scan_json(
-            folder.path(),
-            "repo --standard baseline --json --namespace lab,shop",
-        );
+        folder.write("repo/apps/till.yaml", text);
+        let mut scan = scan(&folder, "repo --standard baseline --namespace lab,shop");
+        let report = scan.arg("--json").json();
         assert_eq!(
             report["findings"][0]["subject"].as_str(),
             is_privileged.then_some("shop/Deployment/till"),
@@ -121,8 +99,8 @@ fn a_local_chart_is_scanned_as_its_owner_installs_it() {
 
 fn scan_objects(objects: &Value) -> Value {
     let folder = folder();
-    std::fs::write(folder.path().join("a.json"), objects.to_string()).unwrap();
-    scan_json(folder.path(), "a.json --json")
+    folder.write("a.json", objects.to_string());
+    scan(&folder, "a.json --json").json()
 }
 
 #[test]

@@ -14,12 +14,8 @@ use serde::de::DeserializeOwned;
 use std::path::Path;
 
 fn read_fixture(name: &str) -> String {
-    std::fs::read_to_string(
-        Path::new(env!("CARGO_MANIFEST_DIR"))
-            .join("tests/fixtures/stored")
-            .join(name),
-    )
-    .unwrap()
+    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/fixtures/stored");
+    std::fs::read_to_string(folder.join(name)).unwrap()
 }
 
 fn assert_round_trips<T: Serialize + DeserializeOwned>(name: &str) -> T {

@@ -1,9 +1,10 @@
 //! Checks the Collector configurations in the manual. The accepted keys come from the configuration
 //! schemas of Collector 0.158 and of Helm chart 0.170.
 
+use crate::json::{items, text};
 use serde_json::{Map, Value};
 
-const TELEMETRY_MANUAL: &str = include_str!("../docs/guides/telemetry.md");
+const TELEMETRY_MANUAL: &str = include_str!("../../docs/guides/telemetry.md");
 
 /// Settings of the exporter `otlphttp`, which is called `otlp_http` since version 0.144.
 const OTLP_EXPORTER_KEYS: &[&str] = &[
@@ -82,30 +83,20 @@ fn configs_in_manual() -> Vec<Map<String, Value>> {
 
 /// Returns the fields of an object. Panics if a key is unknown.
 fn checked_fields<'a>(value: &'a Value, keys: &[&str], what: &str) -> &'a Map<String, Value> {
-    let fields = value
-        .as_object()
-        .unwrap_or_else(|| panic!("{what} is no object: {value}"));
-    let unknown: Vec<_> = fields
-        .keys()
-        .filter(|key| !keys.contains(&key.as_str()))
-        .collect();
-    assert!(
-        unknown.is_empty(),
-        "the Collector knows no {unknown:?} in {what}"
-    );
+    let fields = value.as_object().expect(what);
+    for key in fields.keys() {
+        let is_known = keys.contains(&key.as_str());
+        assert!(is_known, "the Collector knows no {key} in {what}");
+    }
     fields
 }
 
 /// Checks a Collector configuration and returns the names of its pipelines.
 fn check_collector_config(config: &Value) -> Vec<&str> {
-    let sections = checked_fields(
-        config,
-        &["exporters", "processors", "service"],
-        "the configuration",
-    );
-    let processors = sections
-        .get("processors")
-        .and_then(Value::as_object)
+    let known = ["exporters", "processors", "service"];
+    let sections = checked_fields(config, &known, "the configuration");
+    let processors = config["processors"]
+        .as_object()
         .cloned()
         .unwrap_or_default();
     for (name, processor) in &processors {
@@ -116,9 +107,7 @@ fn check_collector_config(config: &Value) -> Vec<&str> {
         };
         checked_fields(processor, keys, name);
     }
-    let exporters = sections["exporters"]
-        .as_object()
-        .expect("exporters by name");
+    let exporters = sections["exporters"].as_object().unwrap();
     for (name, exporter) in exporters {
         assert!(
             ["otlphttp", "otlp_http"].contains(&name.split('/').next().unwrap()),
@@ -130,12 +119,7 @@ fn check_collector_config(config: &Value) -> Vec<&str> {
             endpoint.starts_with("http") && !endpoint.contains("/v1/"),
             "{endpoint} should be an HTTP URL without `/v1/`, which the exporter adds"
         );
-        assert!(
-            exporter["headers"]["authorization"]
-                .as_str()
-                .unwrap()
-                .starts_with("Bearer ")
-        );
+        assert!(text(&exporter["headers"]["authorization"]).starts_with("Bearer "));
         if let Some(tls) = exporter.get("tls") {
             checked_fields(tls, TLS_KEYS, "tls");
         }
@@ -150,20 +134,12 @@ fn check_collector_config(config: &Value) -> Vec<&str> {
         );
         let pipeline = checked_fields(pipeline, PIPELINE_KEYS, name);
         for (part, defined) in [("exporters", exporters), ("processors", &processors)] {
-            let used = pipeline
-                .get(part)
-                .and_then(Value::as_array)
-                .into_iter()
-                .flatten();
-            let missing: Vec<_> = used
+            let used = pipeline.get(part).and_then(Value::as_array);
+            for used in used.into_iter().flatten().map(text) {
                 // The chart defines this processor for its own pipelines.
-                .filter(|used| used.as_str() != Some("memory_limiter") || name.contains('/'))
-                .filter(|used| !defined.contains_key(used.as_str().unwrap()))
-                .collect();
-            assert!(
-                missing.is_empty(),
-                "{name} uses {part} that are not defined: {missing:?}"
-            );
+                let is_of_chart = used == "memory_limiter" && !name.contains('/');
+                assert!(is_of_chart || defined.contains_key(used), "{name}: {used}");
+            }
         }
         assert!(pipeline["exporters"].is_array(), "{name} leads nowhere");
     }
@@ -184,11 +160,7 @@ fn the_collector_accepts_every_recipe() {
         let values = checked_fields(&chart, HELM_CHART_KEYS, "the chart's values");
         assert!(["daemonset", "deployment"].contains(&values["mode"].as_str().unwrap()));
         let presets = checked_fields(&values["presets"], HELM_PRESET_KEYS, "presets");
-        assert!(
-            presets
-                .values()
-                .all(|preset| preset["enabled"].is_boolean())
-        );
+        assert!(presets.values().all(|set| set["enabled"].is_boolean()));
         // The second Helm release reads its configuration from the file of the first one.
         if let Some(config) = values.get("config") {
             assert!(
@@ -213,10 +185,7 @@ fn the_collector_accepts_every_recipe() {
             );
             // The last processor must be `batch`. Otherwise a full exporter queue makes the
             // receivers reject data that the user's own pipelines have already accepted.
-            let last = pipeline["processors"]
-                .as_array()
-                .and_then(|processors| processors.last())
-                .and_then(Value::as_str);
+            let last = items(&pipeline["processors"]).last().map(text);
             assert!(
                 last.is_some_and(|last| last.starts_with("batch/")),
                 "{pipeline} should end with a batch processor, or export errors reach the receivers"
