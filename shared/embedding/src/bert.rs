@@ -1,9 +1,7 @@
 //! Loads a BERT encoder and its tokenizer from a model's files, and runs it with candle.
 
 use super::model::{self, CONFIG_FILE, TOKENIZER_FILE, WEIGHTS_FILE};
-use candle_core::{DType, Device, Tensor};
-use candle_nn::VarBuilder;
-use candle_transformers::models::bert::{BertModel, Config};
+use super::network::{Config, Network, Weights};
 use picket_core::ports::{PortError, PortResult};
 use serde::de::DeserializeOwned;
 use std::path::Path;
@@ -46,17 +44,15 @@ impl<'a> ModelFiles<'a> {
         }
     }
 
-    pub fn tensors(&self) -> PortResult<VarBuilder<'_>> {
-        VarBuilder::from_slice_safetensors(&self.weights, DType::F32, &Device::Cpu)
-            .map_err(|e| self.damaged(WEIGHTS_FILE, e))
+    pub fn tensors(&self) -> PortResult<Weights<'_>> {
+        Weights::parse(&self.weights).map_err(|e| self.damaged(WEIGHTS_FILE, e))
     }
 }
 
 /// A BERT encoder with its tokenizer.
 pub struct Bert {
-    network: BertModel,
+    pub network: Network,
     pub tokenizer: Tokenizer,
-    pub config: Config,
 }
 
 impl Bert {
@@ -65,32 +61,28 @@ impl Bert {
         let config = parse_config(&files.config).map_err(|e| files.damaged(CONFIG_FILE, e))?;
         let window = tokens_max.min(config.max_position_embeddings);
         let (network, tokenizer) = rayon::join(
-            || {
-                BertModel::load(files.tensors()?, &config)
-                    .map_err(|e| files.damaged(WEIGHTS_FILE, e))
-            },
+            || Network::load(&files.tensors()?, config).map_err(|e| files.damaged(WEIGHTS_FILE, e)),
             || parse_tokenizer(&files.tokenizer, window),
         );
         Ok(Self {
             network: network?,
             tokenizer: tokenizer.map_err(|e| files.damaged(TOKENIZER_FILE, e))?,
-            config,
         })
     }
 
-    /// Returns the tokens of a text or a pair of texts, and a matrix with one row per token. Each
+    /// Returns the tokens of a text or a pair of texts, and their vectors, one after another. Each
     /// input gets a pass of its own, so that its result does not depend on other inputs.
     pub fn read<'s>(
         &self,
         input: impl Into<EncodeInput<'s>>,
-    ) -> tokenizers::Result<(Encoding, Tensor)> {
+    ) -> tokenizers::Result<(Encoding, Vec<f32>)> {
         let tokens = self.tokenizer.encode(input, true)?;
         if tokens.is_empty() {
             return Err("there is no token at all: tokenizer.json lacks a post_processor".into());
         }
-        let row = |numbers: &[u32]| Tensor::new(numbers, &Device::Cpu)?.unsqueeze(0);
-        let (ids, types) = (row(tokens.get_ids())?, row(tokens.get_type_ids())?);
-        let vectors = self.network.forward(&ids, &types, None)?.squeeze(0)?;
+        let vectors = self
+            .network
+            .encode(tokens.get_ids(), tokens.get_type_ids())?;
         Ok((tokens, vectors))
     }
 }
@@ -107,8 +99,15 @@ pub fn parse_config(json: &[u8]) -> tokenizers::Result<Config> {
         return Err(format!("model_type is {other:?}; only \"bert\" is supported").into());
     }
     let config: Config = serde_json::from_value(fields)?;
-    if config.num_attention_heads == 0 {
-        return Err("num_attention_heads is 0".into());
+    if config.hidden_size == 0
+        || !config
+            .hidden_size
+            .is_multiple_of(config.num_attention_heads)
+    {
+        return Err("hidden_size is not a positive multiple of num_attention_heads".into());
+    }
+    if config.intermediate_size == 0 {
+        return Err("intermediate_size is 0".into());
     }
     Ok(config)
 }

@@ -5,7 +5,7 @@
 
 use super::bert::{Bert, ModelFiles, beginning_of};
 use super::model;
-use candle_nn::{Linear, Module as _};
+use super::network::Linear;
 use picket_core::ports::{PassageReranker, PortError, PortResult};
 use rayon::prelude::*;
 use serde::Deserialize;
@@ -81,13 +81,14 @@ impl CrossEncoder {
         let labels = ClassificationHeadConfig::parse_label_count(&files.config)
             .map_err(|why| files.damaged(model::CONFIG_FILE, why))?;
         let bert = Bert::load(&files, PAIR_TOKENS_MAX)?;
-        if bert.config.type_vocab_size < 2 {
+        if bert.network.config.type_vocab_size < 2 {
             let why = "type_vocab_size is 1: it cannot tell a query from a passage";
             return Err(files.damaged(model::CONFIG_FILE, why));
         }
-        let (tensors, hidden) = (files.tensors()?, bert.config.hidden_size);
+        let (tensors, hidden) = (files.tensors()?, bert.network.config.hidden_size);
         let layer = |name: &str, outputs: usize| {
-            candle_nn::linear(hidden, outputs, tensors.pp(name))
+            tensors
+                .linear(name, hidden, outputs)
                 .map_err(|e| files.damaged(model::WEIGHTS_FILE, e))
         };
         Ok(Self {
@@ -108,8 +109,14 @@ impl CrossEncoder {
             .bert
             .read((beginning_of(query), beginning_of(passage)))?;
         // The classification head reads only the first token.
-        let pooled = self.pooler.forward(&vectors.narrow(0, 0, 1)?)?.tanh()?;
-        let logits: Vec<f32> = self.classifier.forward(&pooled)?.squeeze(0)?.to_vec1()?;
+        let first = &vectors[..self.bert.network.config.hidden_size];
+        let pooled: Vec<f32> = self
+            .pooler
+            .apply(first)?
+            .into_iter()
+            .map(f32::tanh)
+            .collect();
+        let logits = self.classifier.apply(&pooled)?;
         let score = logits[self.labels - 1] - if self.labels == 2 { logits[0] } else { 0.0 };
         match score.is_finite() {
             true => Ok(score),

@@ -133,14 +133,14 @@ impl BertEmbedder {
         let (read, vectors) = (self.bert)
             .read(format!("{prefix}{}", beginning_of(text)))
             .map_err(|e| failed(e.to_string()))?;
-        let vectors: Vec<Vec<f32>> = vectors.to_vec2().map_err(|e| failed(e.to_string()))?;
+        let vectors: Vec<&[f32]> = vectors.chunks(self.dimension()).collect();
         let pooled = if self.usage.first_token {
             1
         } else {
             vectors.len()
         };
         let mut whole = vec![0.0; self.dimension()];
-        for vector in &vectors[..pooled] {
+        for &vector in &vectors[..pooled] {
             whole.iter_mut().zip(vector).for_each(|(sum, x)| *sum += x);
         }
         let length = whole.iter().map(|x| x * x).sum::<f32>().sqrt();
@@ -173,7 +173,7 @@ impl Embedder for BertEmbedder {
     }
 
     fn dimension(&self) -> usize {
-        self.bert.config.hidden_size
+        self.bert.network.config.hidden_size
     }
 
     fn model(&self) -> &str {

@@ -5,6 +5,7 @@ mod cached;
 mod cross_encoder;
 mod embedder;
 pub mod model;
+mod network;
 mod token_count;
 mod word_rater;
 

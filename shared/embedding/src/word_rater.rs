@@ -21,14 +21,14 @@ impl std::fmt::Debug for WordRater {
 impl WordRater {
     /// Loads the vocabulary of the model in a directory.
     pub fn load(dir: &Path) -> PortResult<Self> {
-        const TABLE: &str = "embeddings.word_embeddings.weight";
         let files = ModelFiles::read(dir)?;
         let config = parse_config(&files.config).map_err(|e| files.damaged(CONFIG_FILE, e))?;
-        let (tensors, shape) = (files.tensors()?, (config.vocab_size, config.hidden_size));
-        let lengths = (tensors.get(shape, TABLE))
-            .or_else(|_| tensors.pp("bert").get(shape, TABLE))
-            .and_then(|table| table.sqr()?.sum(1)?.to_vec1())
-            .map_err(|e| files.damaged(WEIGHTS_FILE, e))?;
+        let words = files.tensors()?.words(&config);
+        let lengths = words
+            .map_err(|e| files.damaged(WEIGHTS_FILE, e))?
+            .chunks(config.hidden_size)
+            .map(|vector| vector.iter().map(|x| x * x).sum())
+            .collect();
         let tokenizer = parse_tokenizer(&files.tokenizer, TOKENS_MAX)
             .map_err(|e| files.damaged(TOKENIZER_FILE, e))?;
         Ok(Self(tokenizer, lengths))
