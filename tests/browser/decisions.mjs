@@ -1,7 +1,7 @@
 // node decisions.mjs BASE_URL NAME
 //
 // The operator Ana and the admin Ben decide about the same actions and agents, each in a tab. It expects the state of
-// `for_two_people` in dashboard/server/tests/fake/ledger.rs. PICKET_PICTURES and NAME are as in pages.mjs.
+// `for_two_people` in dashboard/server/tests/server/fake/ledger.rs. PICKET_PICTURES and NAME are as in pages.mjs.
 import { CheckFailed, confirm, run, until } from "./browser.mjs";
 import { inspect, isLoaded, show } from "./looks.mjs";
 

@@ -1,7 +1,7 @@
 // node savings.mjs BASE_URL NAME
 //
 // An admin reads every node and blocker. A team's operator dismisses a saving in euros, and the admin takes that back. It
-// expects the users and findings of dashboard/server/tests/whole_lists. PICKET_PICTURES and NAME are as in pages.mjs.
+// expects the users and findings of dashboard/server/tests/server/browser/whole_lists.rs. PICKET_PICTURES and NAME are as in pages.mjs.
 import assert from "node:assert/strict";
 import { confirm, run, until } from "./browser.mjs";
 import { inspect, isLoaded, show } from "./looks.mjs";

@@ -1,7 +1,7 @@
 // node search.mjs BASE_URL NAME
 //
 // A viewer of all clusters and a member of one team search for what they see. The viewer then sends the link of an incident
-// to the member. It expects the records of dashboard/server/tests/browser.rs. PICKET_PICTURES and NAME are as in pages.mjs.
+// to the member. It expects the records of dashboard/server/tests/server/browser.rs. PICKET_PICTURES and NAME are as in pages.mjs.
 import { CheckFailed, run, until } from "./browser.mjs";
 import { inspect, isLoaded, show } from "./looks.mjs";
 

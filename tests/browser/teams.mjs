@@ -1,7 +1,7 @@
 // node teams.mjs BASE_URL NAME
 //
 // Inspects the pages as a team's operator sees them. An admin then saves a drafted playbook and opens the dialog for a standing
-// approval. It expects the users and records of dashboard/server/tests/browser.rs. PICKET_PICTURES and NAME are as in pages.mjs.
+// approval. It expects the users and records of dashboard/server/tests/server/browser.rs. PICKET_PICTURES and NAME are as in pages.mjs.
 import { CheckFailed, confirm, run, until } from "./browser.mjs";
 import { inspect, isLoaded, show } from "./looks.mjs";
 

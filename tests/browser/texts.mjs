@@ -1,7 +1,7 @@
 // node texts.mjs BASE_URL
 //
 // Two people write one post-mortem, judge one diagnosis and edit one policy, and neither loses a text. It expects the users
-// and records of dashboard/server/tests/texts.
+// and records of dashboard/server/tests/server/browser.rs.
 import assert from "node:assert/strict";
 import { confirm, run } from "./browser.mjs";
 
