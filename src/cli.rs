@@ -1,7 +1,7 @@
 //! The command line of `picket`. It is part of the library, because the compiler generates an async
 //! function's code again in each crate that awaits it.
 
-use crate::commands::local_mesh::DEFAULT_USER;
+use crate::commands::lab::{self, LabCommand};
 use crate::commands::{
     account, act, advice, agent, ask, audit, backup, cluster, config, db, doctor, finding, gitops,
     hold, incident, kb, lease, login, mcp, member, model, openapi, phase, pki, playbook, policy,
@@ -9,7 +9,7 @@ use crate::commands::{
     uninstall,
 };
 use crate::commands::{scan, up};
-use crate::process::lab::{self, LabCommand};
+use crate::process::local_mesh::DEFAULT_USER;
 use crate::process::output::Output;
 use crate::process::startup::{self, GlobalOptions, LOG_LEVEL};
 use crate::roles;

@@ -1,15 +1,14 @@
-//! The modules of the `picket` binary. They connect the other crates, with one module for each role
-//! and each command.
+//! The command line of `picket`, with one module for each command.
 
-// The futures of the roles nest deeply.
+// The futures of the commands nest deeply.
 #![recursion_limit = "256"]
 
-// It comes first, because its macros for printing apply to the modules after it.
+// Its macros for printing replace those of the standard library.
 #[macro_use]
-pub mod process;
+extern crate picket_roles;
 
 pub mod agent_program;
 pub mod cli;
 pub mod commands;
-pub mod roles;
-pub mod setup;
+
+pub use picket_roles::{self as roles, process, setup};

@@ -1,7 +1,7 @@
 //! `picket user add | ls | rm` and `picket token create | ls | revoke`.
 
 use super::{current_user, print_json, table};
-use crate::commands::login::session::{Login, read_json, send};
+use crate::setup::session::{Login, read_json, send};
 use crate::setup::wiring::Wiring;
 use anyhow::Context as _;
 use picket_coordinator::tls::TlsIdentity;

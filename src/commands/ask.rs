@@ -1,6 +1,6 @@
 //! `picket ask`.
 
-use crate::commands::login::session::Login;
+use crate::setup::session::Login;
 use crate::setup::wiring::Wiring;
 use picket_dashboard_api::ask::{Answer, Investigation, Question, Step};
 use picket_dashboard_api::routes;

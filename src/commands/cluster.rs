@@ -1,9 +1,9 @@
 //! `picket cluster add | join | ls | cap | limit | remove | retire | reset`.
 
 use super::table;
-use crate::commands::login::session::{self, Login};
 use crate::roles::dashboard::relay;
 use crate::roles::hub::link::{HubDescription, join_or_renew};
+use crate::setup::session::{self, Login};
 use crate::setup::wiring::{Wiring, read_secret};
 use anyhow::Context as _;
 use picket_core::cluster_status::ALLOW_REPAIRS;

@@ -1,10 +1,10 @@
 //! Reads what models have concluded, for the commands that show an incident or an approval.
 
 use super::doctor::with_timeout;
-use super::login::session::{Login, read_json};
-use super::records::{RecordQuery, RecordSource};
 use super::role::on_one_line;
+use crate::roles::store::records::{RecordQuery, RecordSource};
 use crate::setup::models::configured_models;
+use crate::setup::session::{Login, read_json};
 use crate::setup::wiring::Wiring;
 use picket_core::coordination::LedgerEntry;
 use picket_core::ids::{EntryId, IncidentId};

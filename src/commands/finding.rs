@@ -1,9 +1,10 @@
 //! `picket finding ls | show | accept`.
 
-use super::incident::{ACCEPT_CHECK_INTERVAL, ACCEPT_CHECKS_MAX, parse_reason};
+use super::incident::{ACCEPT_CHECK_INTERVAL, ACCEPT_CHECKS_MAX};
 use super::table;
-use crate::commands::records::{RecordQuery, RecordSource};
 use crate::commands::scan::{Listed, describe_groups, patch_command, printable};
+use crate::roles::dashboard::acceptance::parse_reason;
+use crate::roles::store::records::{RecordQuery, RecordSource};
 use crate::setup::wiring::Wiring;
 use anyhow::Context as _;
 use picket_adapters::clock::wall_clock;
@@ -165,7 +166,7 @@ pub async fn run(wiring: &Wiring, command: &FindingCommand) -> anyhow::Result<()
                     record.target(),
                     &comment,
                 );
-                super::note::record(&super::user_client(wiring)?, note).await;
+                crate::roles::dashboard::note::record(&super::user_client(wiring)?, note).await;
             }
             if *json {
                 return super::print_json(&with_state(&record, now));

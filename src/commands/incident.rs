@@ -1,9 +1,10 @@
 //! `picket incident ls | show | silence | accept | judge`.
 
 use super::{mute, page_settings, steering, table};
-use crate::commands::login::session::Login;
-use crate::commands::records::{RecordQuery, RecordSource};
+use crate::roles::dashboard::acceptance::{parse_reason, publish_acceptance};
 use crate::roles::dashboard::relay;
+use crate::roles::store::records::{RecordQuery, RecordSource};
+use crate::setup::session::Login;
 use crate::setup::wiring::Wiring;
 use anyhow::Context as _;
 use picket_core::cause::Cause;
@@ -14,21 +15,18 @@ use picket_core::ids::IncidentId;
 use picket_core::incident::{Incident, IncidentStatus};
 use picket_core::incident_record::IncidentRecord;
 use picket_core::outcome::Adjudication;
-use picket_core::ports::{Bus as _, Coordinator as _};
+use picket_core::ports::Coordinator as _;
 use picket_core::time::Timestamp;
 use picket_core::topics;
 use picket_core::words::{IncidentWords, describe_decision, describe_evidence, describe_repair};
 use picket_dashboard_api::incidents::JudgeRequest;
 use picket_dashboard_api::routes;
 use picket_dashboard_server::{describe_conclusion, describe_way_back};
-use picket_detection::Acceptance;
 use picket_nats::JetStreamBus;
 use picket_store::incident_matches_search;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-/// Maximum length of the reason for accepting an incident.
-const REASON_CHARS_MAX: usize = 500;
 /// How often, and at what interval, `accept` checks whether the agent has ended the incident.
 pub(super) const ACCEPT_CHECKS_MAX: u32 = 30;
 pub(super) const ACCEPT_CHECK_INTERVAL: Duration = Duration::from_millis(500);
@@ -129,15 +127,6 @@ async fn check_cause(wiring: &Wiring, cause: Cause) -> anyhow::Result<()> {
         names.join(", ")
     );
     Ok(())
-}
-
-pub(crate) fn parse_reason(text: &str) -> Result<String, String> {
-    let text = text.trim();
-    let is_valid =
-        (1..=REASON_CHARS_MAX).contains(&text.chars().count()) && !text.contains(char::is_control);
-    is_valid
-        .then(|| text.to_owned())
-        .ok_or_else(|| format!("give a reason on one line of 1 to {REASON_CHARS_MAX} characters"))
 }
 
 pub(super) async fn read_incidents_from_bus(
@@ -429,28 +418,6 @@ async fn accept(wiring: &Wiring, id: &str, why: &str) -> anyhow::Result<Incident
          a fault remains, and `picket doctor` whether the {} agent runs",
         incident.agent
     )
-}
-
-pub(crate) async fn publish_acceptance(
-    bus: &JetStreamBus,
-    coordinator: &picket_coordinator_client::CoordinatorClient,
-    incident: &Incident,
-    by: String,
-    why: String,
-) -> anyhow::Result<()> {
-    let prefix = Acceptance::topic_prefix(&incident.service.cluster);
-    let target = picket_core::access::Target::service(&incident.service).of_agent(incident.agent);
-    let note = picket_core::access::UserNote::new(
-        &by,
-        "accept_incident",
-        incident.id.as_str(),
-        target,
-        &why,
-    );
-    let value = serde_json::to_vec(&Acceptance::new(incident, by, why))?;
-    bus.put(&format!("{prefix}{}", incident.id), value).await?;
-    super::note::record(coordinator, note).await;
-    Ok(())
 }
 
 /// Publishes the user's verdict on a diagnosis, so that the store records it. The coordinator keeps

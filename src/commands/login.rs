@@ -1,13 +1,11 @@
 //! `picket login | logout`.
 
-pub mod session;
-
+use crate::setup::session::{self, Login, SavedLogin};
 use anyhow::Context as _;
 use picket_sign_in::api::{self, Session};
 use picket_sign_in::secret;
 use reqwest::Method;
 use reqwest::header::CONTENT_TYPE;
-use session::{Login, SavedLogin};
 use std::io::IsTerminal as _;
 use std::path::PathBuf;
 use std::time::Duration;

@@ -1,7 +1,7 @@
 //! `picket mcp`: offers the dashboard's tools to an assistant, over the Model Context Protocol on
 //! standard input and output. The dashboard decides what the user may see, and who may suggest.
 
-use crate::commands::login::session::{Login, read_json};
+use crate::setup::session::{Login, read_json};
 use crate::setup::wiring::Wiring;
 use anyhow::Context as _;
 use picket_dashboard_api::ask::{self, ToolResult};

@@ -18,14 +18,13 @@ pub mod gitops;
 pub mod hold;
 pub mod incident;
 pub mod kb;
+pub mod lab;
 pub mod lease;
-pub mod local_mesh;
 pub mod login;
 pub mod mcp;
 pub mod member;
 pub mod model;
 pub mod mute;
-pub mod note;
 pub mod openapi;
 mod overview;
 mod page_settings;
@@ -38,7 +37,6 @@ mod policy_file;
 mod policy_freezes;
 mod policy_history;
 mod policy_matches;
-pub mod records;
 pub mod reference;
 pub mod replay;
 pub mod report;
@@ -57,27 +55,16 @@ pub mod top;
 pub mod uninstall;
 pub mod up;
 
-use crate::commands::local_mesh::DEFAULT_USER;
-use crate::commands::login::session::Login;
-use crate::setup::wiring::Wiring;
+use crate::setup::session::Login;
+use crate::setup::wiring::{Wiring, current_user};
 use picket_coordinator_client::CoordinatorClient;
 use picket_core::access::AccessChange;
 use picket_core::coordination::{Answer, Command};
-use picket_core::ids::{Principal, RequestId};
+use picket_core::ids::RequestId;
 use picket_core::limits::{LimitRule, Violation};
 use picket_core::ports::Coordinator as _;
 use picket_sign_in::api;
 use std::io::IsTerminal as _;
-
-/// Environment variable with the name of the user who runs the command.
-const USER_ENV_VAR: &str = "PICKET_AS";
-
-/// Returns the user who runs the command: the value of `PICKET_AS`, or else the default user of a
-/// local mesh.
-#[must_use]
-pub fn current_user() -> Principal {
-    Principal::Human(std::env::var(USER_ENV_VAR).unwrap_or_else(|_| DEFAULT_USER.to_owned()))
-}
 
 /// Returns a coordinator client that uses the active login, or else the current user's certificate.
 pub(crate) fn user_client(wiring: &Wiring) -> anyhow::Result<CoordinatorClient> {

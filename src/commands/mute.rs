@@ -1,11 +1,12 @@
 //! `picket incident mute | mutes | unmute`.
 
-use super::incident::{find_incident, parse_reason};
+use super::incident::find_incident;
 use super::policy_freezes::SelectorOptions;
 use super::policy_matches::known_workloads;
 use super::role::on_one_line;
 use super::steering::{find_open_incident, submit};
 use super::{print_json, refusal_error, table, user_client};
+use crate::roles::dashboard::acceptance::parse_reason;
 use crate::setup::wiring::Wiring;
 use anyhow::{bail, ensure};
 use picket_coordinator_client::CoordinatorClient;

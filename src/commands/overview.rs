@@ -1,6 +1,6 @@
 //! Reads the coordinator's status, actions and open incidents for commands such as `picket top`.
 
-use crate::commands::records::{RecordQuery, RecordSource};
+use crate::roles::store::records::{RecordQuery, RecordSource};
 use crate::setup::wiring::Wiring;
 use picket_coordinator_client::CoordinatorClient;
 use picket_core::blind_spot::BlindSpot;

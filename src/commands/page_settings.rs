@@ -1,9 +1,10 @@
 //! `picket incident not-needed | page-me | page-settings | take-back`.
 
-use super::incident::{find_incident, parse_reason, read_incidents_from_bus};
-use super::records::{RecordQuery, RecordSource};
+use super::incident::{find_incident, read_incidents_from_bus};
 use super::role::on_one_line;
 use super::{confirm, print_json, submit_as_user, table, user_client};
+use crate::roles::dashboard::acceptance::parse_reason;
+use crate::roles::store::records::{RecordQuery, RecordSource};
 use crate::setup::wiring::Wiring;
 use anyhow::{Context as _, bail, ensure};
 use picket_core::ids::ServiceId;

@@ -2,7 +2,7 @@
 //! changes did.
 
 use super::{print_json, table};
-use crate::commands::records::{RecordQuery, RecordSource};
+use crate::roles::store::records::{RecordQuery, RecordSource};
 use crate::setup::wiring::Wiring;
 use anyhow::{Context as _, bail, ensure};
 use picket_coordinator_client::CoordinatorClient;

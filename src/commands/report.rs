@@ -1,7 +1,7 @@
 //! `picket report`.
 
-use crate::commands::login::session::Login;
-use crate::commands::records::{RecordQuery, RecordSource};
+use crate::roles::store::records::{RecordQuery, RecordSource};
+use crate::setup::session::Login;
 use crate::setup::wiring::Wiring;
 use anyhow::Context as _;
 use picket_core::config::Span;

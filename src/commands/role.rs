@@ -2,7 +2,7 @@
 
 use super::policy_matches::known_workloads;
 use super::{print_json, submit_with_client, table};
-use crate::commands::login::session::{Login, send};
+use crate::setup::session::{Login, send};
 use crate::setup::wiring::Wiring;
 use anyhow::{Context as _, ensure};
 use picket_coordinator_client::CoordinatorClient;

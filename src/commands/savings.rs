@@ -3,7 +3,7 @@
 use super::overview::{MeshOverview, OverviewReader};
 use super::scan::printable;
 use super::table;
-use crate::commands::records::{RecordQuery, RecordSource};
+use crate::roles::store::records::{RecordQuery, RecordSource};
 use crate::setup::wiring::Wiring;
 use picket_core::finding_record::FindingRecord;
 use picket_core::ids::{AgentKind, IncidentId, ServiceId};

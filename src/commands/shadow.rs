@@ -1,7 +1,7 @@
 //! `picket shadow report`.
 
 use super::table;
-use crate::commands::records::{RecordQuery, RecordSource};
+use crate::roles::store::records::{RecordQuery, RecordSource};
 use crate::setup::wiring::Wiring;
 use picket_core::config::Span;
 use picket_core::ids::AgentKind;

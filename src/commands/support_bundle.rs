@@ -3,7 +3,7 @@
 use super::doctor::{self, with_timeout};
 use super::overview::fetch_open_incidents;
 use super::user_client;
-use crate::commands::records::RecordSource;
+use crate::roles::store::records::RecordSource;
 use crate::setup::wiring::Wiring;
 use anyhow::Context as _;
 use picket_core::config::Config;

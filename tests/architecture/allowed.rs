@@ -11,6 +11,16 @@ const ADAPTER_DEPENDENCIES: &[&str] = &[
 /// For each crate, the other Picket crates that it may depend on (docs/internals/layout.md).
 pub const ALLOWED_DEPENDENCIES: &[(&str, &[&str])] = &[
     ("picket-core", &[]),
+    (
+        "picket-config-files",
+        &[
+            "picket-core",
+            "picket-files",
+            "picket-chatops",
+            "picket-clouds",
+            "picket-gitops",
+        ],
+    ),
     ("picket-detection", &["picket-core"]),
     ("picket-flows", &["picket-files", "picket-http"]),
     ("picket-knowledge", &["picket-core"]),

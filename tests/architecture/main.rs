@@ -79,8 +79,8 @@ fn crates_depend_only_on_what_the_architecture_allows() {
         .map(|(name, list)| (*name, list.iter().copied().collect()))
         .collect();
     for (name, dependencies) in dependencies_by_crate() {
-        // These two binaries wire all other crates together, so they may depend on any of them.
-        if name == "picket" || name == "picket-lab" {
+        // These wire all other crates together, so they may depend on any of them.
+        if ["picket", "picket-roles", "picket-lab"].contains(&name.as_str()) {
             continue;
         }
         let allowed = allowed

@@ -1,6 +1,6 @@
 //! Runs the roles of a mesh one by one, on a fast clock and with one simulated cluster.
 
-use picket::commands::local_mesh::wait_for_leader;
+use picket::process::local_mesh::wait_for_leader;
 use picket::setup::wiring::{CLOCK_VARIABLE, Wiring};
 use picket_adapters::clock::{RunClock, wall_clock};
 use picket_coordinator_client::CoordinatorClient;

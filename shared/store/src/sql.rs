@@ -52,7 +52,8 @@ impl Cell {
 
     /// Deserializes what [`json_cell`] wrote.
     pub fn parse_json<T: DeserializeOwned>(&self) -> PortResult<T> {
-        serde_json::from_str(self.text()?).map_err(damaged_store_error)
+        // The bus delivers the same types as bytes, and each kind of input compiles their parsers again.
+        serde_json::from_slice(self.text()?.as_bytes()).map_err(damaged_store_error)
     }
 
     /// Deserializes what [`variant_name`] wrote.

@@ -4,11 +4,11 @@ mod nodes;
 mod patch;
 mod report;
 
-use crate::commands::cost::PriceFiles;
 use crate::commands::scan::{parse_namespace, printable};
 use crate::commands::up::CALL_TIMEOUT_MS;
-use crate::commands::up::prometheus::search;
+use crate::setup::price_files::PriceFiles;
 use crate::setup::prometheus::PrometheusConnection;
+use crate::setup::prometheus_search::search;
 use anyhow::{Context as _, anyhow, ensure};
 use indicatif::{ProgressBar, ProgressStyle};
 use picket_agent_finops::cost::note_on_spot_nodes;

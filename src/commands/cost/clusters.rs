@@ -35,7 +35,7 @@ pub(super) async fn of_context(
         Some("off") => None,
         Some(url) => Some(url.to_owned()),
         None => {
-            let found = crate::commands::up::prometheus::find(server, &[]).await;
+            let found = crate::setup::prometheus_search::find(server, &[]).await;
             if found.url.is_none() && !found.message.is_empty() {
                 notes.push(format!("{name}: {}", found.message));
             }

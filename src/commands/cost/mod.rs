@@ -1,14 +1,11 @@
 //! `picket cost`.
 
 mod clusters;
-mod exports;
-mod files;
-
-pub use files::PriceFiles;
 
 use crate::commands::scan::printable;
 use crate::commands::{print_json, table};
 use crate::process::startup::GlobalOptions;
+use crate::setup::price_files::PriceFiles;
 use anyhow::{Context as _, anyhow, ensure};
 use picket_agent_finops::cost::{
     Bill, ClusterState, CostReport, Decimal, Grouping, Jump, allocate, to_f64,

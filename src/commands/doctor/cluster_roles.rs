@@ -3,8 +3,8 @@
 
 use super::report::CheckResult;
 use super::{clusters, with_timeout};
-use crate::commands::current_user;
 use crate::setup::wiring::Wiring;
+use crate::setup::wiring::current_user;
 use picket_core::config::Cluster;
 use picket_core::ids::Principal;
 use picket_core::ports::Coordinator as _;

@@ -2,10 +2,10 @@
 
 use super::report::CheckResult;
 use super::with_timeout;
-use crate::commands::current_user;
 use crate::roles::site_phase;
 use crate::setup::side_files;
 use crate::setup::wiring::Wiring;
+use crate::setup::wiring::current_user;
 use picket_chatops::settings::ChatOpsSettings;
 use picket_core::access::{Bindings, Permission, User, UserKind};
 use picket_core::config::Mesh;

@@ -2,9 +2,9 @@
 
 use super::report::CheckResult;
 use super::with_timeout;
-use crate::commands::current_user;
 use crate::process::parts;
 use crate::setup::wiring::Wiring;
+use crate::setup::wiring::current_user;
 use picket_adapters::clock::wall_clock;
 use picket_chatops::routing::gaps::PAGES_REACH_NOBODY;
 use picket_core::parts::{HealthTracker, Part, PartHealth, PartReport, PartState};

@@ -4,10 +4,11 @@ mod review;
 pub(super) mod workload;
 
 use super::act::{describe_approved, describe_result, wait_for_entry};
-use super::incident::{parse_reason, read_incidents_from_bus};
+use super::incident::read_incidents_from_bus;
 use super::role::on_one_line;
 use super::steering::find_open_incident;
 use super::{print_json, refusal_error, submit_with_client, user_client};
+use crate::roles::dashboard::acceptance::parse_reason;
 use crate::setup::wiring::Wiring;
 use anyhow::{bail, ensure};
 use picket_coordinator_client::CoordinatorClient;

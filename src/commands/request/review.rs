@@ -1,7 +1,7 @@
 //! Gets and words what Picket thinks of an action before a person requests it.
 
-use crate::commands::records::RecordSource;
 use crate::commands::role::on_one_line;
+use crate::roles::store::records::RecordSource;
 use crate::setup::wiring::Wiring;
 use anyhow::{Context as _, anyhow, ensure};
 use picket_core::action_query::{ActionAnswer, ActionQuery, ActionReview};

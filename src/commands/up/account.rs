@@ -1,7 +1,7 @@
 //! `picket up --apply`: creates a read-only service account, which Picket uses instead of the
 //! user's credentials.
 
-use crate::commands::local_mesh::write_secret;
+use crate::process::local_mesh::write_secret;
 use anyhow::Context as _;
 use picket_kubernetes::{ApiObjects, Kubeconfig, ObserverAccount};
 use std::path::{Path, PathBuf};

@@ -3,15 +3,15 @@
 
 use super::UpOptions;
 use super::conclusions::Conclusions;
-use super::prometheus::{SearchResult, find};
 use super::settings::UserSettings;
-use crate::commands::local_mesh::{
+use crate::process::local_mesh::{
     Supervisor, generate_token, set_default_mesh, wait_for_leader, write_secret,
 };
 use crate::roles::gateway::WEBHOOK_TOKEN_SUFFIX;
 use crate::roles::store::DATABASE_VARIABLE;
 use crate::setup::placement::BUS_PASSWORD_FILE;
 use crate::setup::prometheus::remote_write_config;
+use crate::setup::prometheus_search::{SearchResult, find};
 use crate::setup::wiring::{CLOCK_VARIABLE, Wiring};
 use anyhow::{Context as _, bail};
 use picket_adapters::clock::RunClock;

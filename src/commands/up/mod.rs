@@ -5,7 +5,6 @@ mod account;
 mod cluster;
 mod conclusions;
 mod mesh;
-pub(crate) mod prometheus;
 mod report;
 mod settings;
 #[cfg(test)]

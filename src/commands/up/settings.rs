@@ -1,6 +1,6 @@
 //! The user's configuration file in the folder of `picket up`. Only the first start writes it.
 
-use crate::commands::local_mesh::{PortAllocator, write_secret};
+use crate::process::local_mesh::{PortAllocator, write_secret};
 use crate::setup::config_file;
 use crate::setup::model_choice::ModelChoice;
 use crate::setup::placement::Placement;

@@ -126,7 +126,7 @@ impl LeaseService for LeaseClient {
 /// Returns an error if the coordinator cannot be reached.
 pub async fn run(wiring: &Wiring, options: &CoordinatorOptions) -> anyhow::Result<()> {
     let connect =
-        || wiring.coordinator_client_at(&picket::commands::current_user(), &options.endpoints);
+        || wiring.coordinator_client_at(&picket::setup::wiring::current_user(), &options.endpoints);
     let connections = (0..options.connections)
         .map(|_| connect())
         .collect::<anyhow::Result<Vec<_>>>()?;

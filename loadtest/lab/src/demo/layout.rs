@@ -1,7 +1,7 @@
 //! The folder of a demo run: certificates, tokens, configuration and logs.
 
 use anyhow::Context as _;
-use picket::commands::local_mesh::{
+use picket::process::local_mesh::{
     DEFAULT_USER, PortAllocator, bind_free_port, generate_token, runs_directory, write_secret,
 };
 use picket::roles::gateway::{REPLAY_TOKEN_SUFFIX, WEBHOOK_TOKEN_SUFFIX};

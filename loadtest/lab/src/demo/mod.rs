@@ -15,7 +15,7 @@ pub use layout::DemoLayout;
 
 use crate::failpoint;
 use anyhow::{Context as _, bail};
-use picket::commands::local_mesh::{DEFAULT_USER, Supervisor, set_default_mesh, wait_for_leader};
+use picket::process::local_mesh::{DEFAULT_USER, Supervisor, set_default_mesh, wait_for_leader};
 use picket::process::programs::PICKET;
 use picket::setup::model_choice::ModelChoice;
 use picket::setup::wiring::{CLOCK_VARIABLE, Wiring};

@@ -5,7 +5,7 @@ use super::link::Link;
 use crate::bench::process::{self, Process};
 use crate::demo::set_autonomy_phase_of_all_agents;
 use anyhow::{Context as _, bail, ensure};
-use picket::commands::local_mesh::{
+use picket::process::local_mesh::{
     DEFAULT_USER, PortAllocator, Supervisor, generate_token, runs_directory, wait_for_leader,
     write_secret,
 };

@@ -8,7 +8,7 @@ use crate::demo::DemoLayout;
 use anyhow::{Context as _, ensure};
 use async_nats::jetstream::stream::Stream;
 use futures::TryStreamExt as _;
-use picket::commands::local_mesh::{DEFAULT_USER, PortAllocator, Supervisor, runs_directory};
+use picket::process::local_mesh::{DEFAULT_USER, PortAllocator, Supervisor, runs_directory};
 use picket::setup::wiring::{CLOCK_VARIABLE, Wiring, read_secret};
 use picket_adapters::clock::wall_clock;
 use picket_core::config::Config;

@@ -9,7 +9,7 @@ use super::process::Process;
 use anyhow::{Context as _, ensure};
 use ed25519_dalek::SigningKey;
 use metered::{MeteredPort, NullBus};
-use picket::commands::local_mesh::bind_free_port;
+use picket::process::local_mesh::bind_free_port;
 use picket_adapters::clock::RunClock;
 use picket_assembly::ClusterSource;
 use picket_core::config::Config;
