@@ -10,6 +10,7 @@ use picket_core::ports::ModelClient;
 use picket_core::severity::Severity;
 use std::sync::Arc;
 use std::time::Duration;
+use tokio::task::JoinHandle;
 use tokio::time::Instant;
 
 /// The timeout for connecting to the model server. It is part of the call's overall deadline.
@@ -94,6 +95,20 @@ impl HttpModel {
             endpoint: Arc::new(ModelEndpoint::new(http, settings)),
         })
     }
+
+    /// A task of its own settles the call's cost even if the caller stops waiting. This function is
+    /// not async, so that the call is compiled in this crate only.
+    fn start_call(&self, request: ModelRequest) -> JoinHandle<ModelReply> {
+        let endpoint = self.endpoint.clone();
+        tokio::spawn(async move {
+            let (started_at, settings) = (Instant::now(), &endpoint.settings);
+            let reply = endpoint
+                .call(&request, started_at + settings.deadline)
+                .await;
+            record_call_outcome(&settings.model, &reply, started_at.elapsed());
+            reply
+        })
+    }
 }
 
 impl ModelClient for HttpModel {
@@ -102,17 +117,7 @@ impl ModelClient for HttpModel {
     }
 
     async fn ask(&self, _key: &Digest, request: ModelRequest) -> ModelReply {
-        let endpoint = self.endpoint.clone();
-        // A task of its own settles the call's cost even if the caller stops waiting.
-        let call = tokio::spawn(async move {
-            let (started_at, settings) = (Instant::now(), &endpoint.settings);
-            let reply = endpoint
-                .call(&request, started_at + settings.deadline)
-                .await;
-            record_call_outcome(&settings.model, &reply, started_at.elapsed());
-            reply
-        });
-        call.await.unwrap_or_else(|_| {
+        self.start_call(request).await.unwrap_or_else(|_| {
             let why = "the call was abandoned".to_owned();
             failed(UnusableReason::Unavailable { why })
         })
