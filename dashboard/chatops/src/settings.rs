@@ -396,12 +396,12 @@ dashboard_url: https://picket.example
         serde_saphyr::from_str(text).unwrap()
     }
 
-    fn invalid_keys(text: &str) -> Vec<String> {
-        parse_settings(text)
-            .find_problems("chatops")
-            .into_iter()
-            .map(|p| p.key)
-            .collect()
+    #[track_caller]
+    fn assert_invalid(text: &str, keys: &[&str]) {
+        let problems = parse_settings(text).find_problems("chatops");
+        let found: Vec<_> = problems.into_iter().map(|problem| problem.key).collect();
+        let expected: Vec<_> = keys.iter().map(|key| format!("chatops.{key}")).collect();
+        assert_eq!(found, expected);
     }
 
     #[test]
@@ -430,48 +430,30 @@ dashboard_url: https://picket.example
     #[test]
     fn problems_name_their_keys() {
         assert!(serde_saphyr::from_str::<ChatOpsSettings>("slak: {}").is_err());
-        assert_eq!(
-            invalid_keys("slack: { webhook: 'http://hooks.slack.com/x' }"),
-            ["chatops.slack.webhook"]
-        );
-        assert_eq!(
-            invalid_keys("slack: { bot_token_file: /x }"),
-            ["chatops.slack.channel"]
-        );
-        assert_eq!(
-            invalid_keys("teams: { webhook: 'https://a.example/x' }"),
-            ["chatops.dashboard_url"]
-        );
-        let listening = invalid_keys("slack: { listen: nowhere }");
-        assert_eq!(
-            listening,
-            [
-                "chatops.slack.listen",
-                "chatops.slack.listen",
-                "chatops.slack.signing_secret_file",
-                "chatops.slack.people"
-            ]
-        );
+        let unencrypted = "slack: { webhook: 'http://hooks.slack.com/x' }";
+        assert_invalid(unencrypted, &["slack.webhook"]);
+        assert_invalid("slack: { bot_token_file: /x }", &["slack.channel"]);
+        let teams = "teams: { webhook: 'https://a.example/x' }";
+        assert_invalid(teams, &["dashboard_url"]);
+        let keys = [
+            "slack.listen",
+            "slack.listen",
+            "slack.signing_secret_file",
+            "slack.people",
+        ];
+        assert_invalid("slack: { listen: nowhere }", &keys);
         let answers = "answers: { grafana: { url: 'http://grafana.example' }, thread_in: general, silences: [{ cluster: a, url: 'a:1', minutes: 0 }] }";
-        assert_eq!(
-            invalid_keys(answers),
-            [
-                "chatops.answers.grafana.url",
-                "chatops.answers.grafana.token_file",
-                "chatops.answers.thread_in",
-                "chatops.slack.bot_token_file",
-                "chatops.answers.silences[0].url",
-                "chatops.answers.silences[0].minutes"
-            ]
-        );
+        let keys = [
+            "answers.grafana.url",
+            "answers.grafana.token_file",
+            "answers.thread_in",
+            "slack.bot_token_file",
+            "answers.silences[0].url",
+            "answers.silences[0].minutes",
+        ];
+        assert_invalid(answers, &keys);
         let twice = "slack: { people: [{ slack: U1A, person: a, role: viewer }, { slack: U1A, person: 'b c', role: viewer }] }";
-        assert_eq!(
-            invalid_keys(twice),
-            [
-                "chatops.slack.people[1].person",
-                "chatops.slack.people[1].slack"
-            ]
-        );
+        assert_invalid(twice, &["slack.people[1].person", "slack.people[1].slack"]);
     }
 
     #[test]

@@ -1,6 +1,7 @@
 use super::*;
 use crate::wire::State;
 use picket_core::invariants::Invariant;
+use picket_test_kit::assert_has;
 
 fn sample_safety_view(violated: u64, stop: bool) -> Safety {
     Safety {
@@ -31,9 +32,19 @@ fn entry_in_progress(action: &str) -> Entry {
     }
 }
 
+/// Returns the headline while nothing is violated or stopped.
+fn headline_of(incidents: &[Incident], entries: &[Entry]) -> Headline {
+    build_headline(&sample_safety_view(0, false), incidents, entries, None)
+}
+
+#[track_caller]
+fn assert_starts(line: &Headline, start: &str) {
+    assert!(line.text.starts_with(start), "{}", line.text);
+}
+
 #[test]
 fn headline_without_incidents() {
-    let line = build_headline(&sample_safety_view(0, false), &[], &[], None);
+    let line = headline_of(&[], &[]);
     assert_eq!(line.text, "No open incidents. Nothing needs your approval.");
     assert_eq!(line.tone, Tone::Quiet);
 }
@@ -45,12 +56,7 @@ fn pending_approval_highlights_headline() {
         paging: true,
         ..Entry::default()
     };
-    let line = build_headline(
-        &sample_safety_view(0, false),
-        &[],
-        &[entry_in_progress("restart east/shop/cart"), waits],
-        None,
-    );
+    let line = headline_of(&[], &[entry_in_progress("restart east/shop/cart"), waits]);
     assert_eq!(
         line.text,
         "No open incidents, 1 repair in progress: restart east/shop/cart (acting). 1 repair needs your \
@@ -61,52 +67,39 @@ fn pending_approval_highlights_headline() {
 
 #[test]
 fn lists_unsolved_incidents_by_severity() {
-    let needing = |name: &str, severity| Incident {
-        service: format!("east/pay/{name}"),
-        open: true,
-        severity,
-        needs_person_since_ms: Some(1),
-        ..Incident::default()
-    };
     let calm = Incident {
         open: true,
         ..Incident::default()
     };
-    let line = build_headline(
-        &sample_safety_view(0, false),
-        &[calm.clone(), needing("payment-api", 1)],
-        &[],
-        None,
-    );
-    assert_eq!(
-        line.text,
-        "2 open incidents. 1 incident needs a person: payment-api."
-    );
-    assert_eq!(line.tone, Tone::Asks);
-    let many = [
-        needing("d", 4),
-        needing("c", 3),
-        needing("b", 2),
-        needing("a", 1),
-        calm,
-    ];
-    let line = build_headline(&sample_safety_view(0, false), &many, &[], None);
-    assert_eq!(
-        line.text,
-        "5 open incidents. 4 incidents need a person: a, b, c, 1 more."
-    );
+    let needing = |(name, severity): (&str, u8)| Incident {
+        service: format!("east/pay/{name}"),
+        severity,
+        needs_person_since_ms: Some(1),
+        ..calm.clone()
+    };
+    for (unsolved, expected) in [
+        (
+            vec![("payment-api", 1)],
+            "2 open incidents. 1 incident needs a person: payment-api.",
+        ),
+        (
+            vec![("d", 4), ("c", 3), ("b", 2), ("a", 1)],
+            "5 open incidents. 4 incidents need a person: a, b, c, 1 more.",
+        ),
+    ] {
+        let mut incidents = vec![calm.clone()];
+        incidents.extend(unsolved.into_iter().map(needing));
+        let line = headline_of(&incidents, &[]);
+        assert_eq!((line.text.as_str(), line.tone), (expected, Tone::Asks));
+    }
 }
 
 #[test]
 fn headline_starts_with_emergency_stop_or_violation() {
     let line = build_headline(&sample_safety_view(2, true), &[], &[], None);
-    assert!(line.text.starts_with("I4 was violated"), "{}", line.text);
-    assert!(
-        line.text
-            .contains("STOP is set: waiting for 1 action still running."),
-        "{}",
-        line.text
-    );
+    assert_starts(&line, "I4 was violated");
+    let stopping = "STOP is set: waiting for 1 action still running.";
+    assert_has(&line.text, &[stopping]);
     assert_eq!(line.tone, Tone::Bad);
 }
 
@@ -116,18 +109,9 @@ fn headline_reports_tripped_circuit_breaker() {
         since: Timestamp(0),
         why: "5 acts within the hour ended badly".into(),
     };
-    let line = build_headline(
-        &sample_safety_view(0, false),
-        &[],
-        &[],
-        Some((&"east".into(), &breaker)),
-    );
-    assert!(
-        line.text
-            .starts_with("Picket has paused all actions in east: 5 acts"),
-        "{}",
-        line.text
-    );
+    let safety = sample_safety_view(0, false);
+    let line = build_headline(&safety, &[], &[], Some((&"east".into(), &breaker)));
+    assert_starts(&line, "Picket has paused all actions in east: 5 acts");
     assert_eq!(line.tone, Tone::Asks);
 }
 
@@ -135,41 +119,22 @@ fn headline_reports_tripped_circuit_breaker() {
 fn harmful_finished_action_needs_review() {
     let mut harmful = entry_in_progress("restart cart");
     (harmful.paging, harmful.state.over) = (true, true);
-    let line = build_headline(&sample_safety_view(0, false), &[], &[harmful], None);
-    assert!(
-        line.text.contains("1 result needs manual review."),
-        "{}",
-        line.text
-    );
+    let line = headline_of(&[], &[harmful]);
+    assert_has(&line.text, &["1 result needs manual review."]);
 }
 
 #[test]
 fn headline_reports_stopped_once_all_clusters_block_writes() {
-    let mut stopping = sample_safety_view(0, true);
-    stopping.stop = Stop {
-        set: true,
-        stopping: true,
-        fences_missing: vec!["east".into(), "west".into()],
-        ..Stop::default()
-    };
-    let line = build_headline(&stopping, &[], &[], None);
-    assert!(
-        line.text
-            .starts_with("STOP is set: waiting for east, west to confirm that writes are blocked."),
-        "{}",
-        line.text
-    );
-    stopping.stop = Stop {
-        set: true,
-        ..Stop::default()
-    };
-    let line = build_headline(&stopping, &[], &[], None);
-    assert!(
-        line.text
-            .starts_with("STOP is set: Picket changes nothing until an operator releases it."),
-        "{}",
-        line.text
-    );
+    let waiting = "STOP is set: waiting for east, west to confirm that writes are blocked.";
+    let stopped = "STOP is set: Picket changes nothing until an operator releases it.";
+    let both = vec!["east".into(), "west".into()];
+    for (fences_missing, start) in [(both, waiting), (Vec::new(), stopped)] {
+        let mut safety = sample_safety_view(0, true);
+        safety.stop.open_claims = 0;
+        safety.stop.stopping = !fences_missing.is_empty();
+        safety.stop.fences_missing = fences_missing;
+        assert_starts(&build_headline(&safety, &[], &[], None), start);
+    }
 }
 
 #[test]

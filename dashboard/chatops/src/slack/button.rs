@@ -249,6 +249,7 @@ fn signed_bytes(verb: ButtonAction, question: &ApprovalRequest) -> Vec<u8> {
 
 #[cfg(test)]
 mod tests {
+    use super::ButtonAction::{Approve, Deny};
     use super::*;
     use proptest::prelude::*;
 
@@ -262,29 +263,28 @@ mod tests {
         }
     }
 
+    /// Returns a key, and the value of a button that it has signed.
+    fn signed(verb: ButtonAction) -> (ButtonKey, String) {
+        let key = ButtonKey::new(&[7; 32]);
+        let value = key.sign(verb, &sample_approval_request()).unwrap();
+        (key, value)
+    }
+
     #[test]
     fn button_is_valid_until_expiry() {
-        let key = ButtonKey::new(&[7; 32]);
-        let value = key
-            .sign(ButtonAction::Approve, &sample_approval_request())
-            .unwrap();
-        assert_eq!(
-            key.verify(ButtonAction::Approve, &value, Timestamp(1000)),
-            Ok(sample_approval_request())
-        );
-        assert_eq!(
-            key.verify(ButtonAction::Approve, &value, Timestamp(1001)),
-            Err(ButtonError::Expired)
-        );
+        let (key, value) = signed(Approve);
+        let at = |now| key.verify(Approve, &value, Timestamp(now));
+        assert_eq!(at(1000), Ok(sample_approval_request()));
+        assert_eq!(at(1001), Err(ButtonError::Expired));
         assert_eq!(format!("{key:?}"), "ButtonKey(hidden)");
     }
 
     #[test]
     fn rejects_altered_button() {
-        let key = ButtonKey::new(&[7; 32]);
-        let value = key
-            .sign(ButtonAction::Deny, &sample_approval_request())
-            .unwrap();
+        let (key, value) = signed(Deny);
+        let is_forged = |key: &ButtonKey, verb, value: &str| {
+            key.verify(verb, value, Timestamp(0)) == Err(ButtonError::Forged)
+        };
         let other = Digest::of(b"other work").0;
         let altered = [
             value.replace("act-7", "act-8"),
@@ -295,33 +295,18 @@ mod tests {
         ];
         for altered in altered {
             assert_ne!(altered, value);
-            assert_eq!(
-                key.verify(ButtonAction::Deny, &altered, Timestamp(0)),
-                Err(ButtonError::Forged),
-                "{altered}"
-            );
+            assert!(is_forged(&key, Deny, &altered), "{altered}");
         }
         // The value of a "deny" button must not work as an approval.
-        assert_eq!(
-            key.verify(ButtonAction::Approve, &value, Timestamp(0)),
-            Err(ButtonError::Forged)
-        );
-        assert_eq!(
-            ButtonKey::new(&[8; 32]).verify(ButtonAction::Deny, &value, Timestamp(0)),
-            Err(ButtonError::Forged)
-        );
+        assert!(is_forged(&key, Approve, &value));
+        assert!(is_forged(&ButtonKey::new(&[8; 32]), Deny, &value));
     }
 
     #[test]
     fn overlong_id_gets_no_button() {
-        let long = ApprovalRequest {
-            entry: "a".repeat(2000).into(),
-            ..sample_approval_request()
-        };
-        assert_eq!(
-            ButtonKey::new(&[7; 32]).sign(ButtonAction::Deny, &long),
-            None
-        );
+        let mut long = sample_approval_request();
+        long.entry = "a".repeat(2000).into();
+        assert_eq!(ButtonKey::new(&[7; 32]).sign(Deny, &long), None);
     }
 
     #[test]
@@ -329,25 +314,13 @@ mod tests {
         use std::os::unix::fs::PermissionsExt as _;
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("button.key");
-        let value = ButtonKey::read_or_create(&path, &[1; 32])
-            .unwrap()
-            .sign(ButtonAction::Approve, &sample_approval_request())
-            .unwrap();
-        let again = ButtonKey::read_or_create(&path, &[2; 32]).unwrap();
-        assert!(
-            again
-                .verify(ButtonAction::Approve, &value, Timestamp(0))
-                .is_ok()
-        );
-        assert_eq!(
-            std::fs::metadata(&path).unwrap().permissions().mode() & 0o777,
-            0o600
-        );
+        let open = |seed| ButtonKey::read_or_create(&path, &[seed; 32]);
+        let (first, again) = (open(1).unwrap(), open(2).unwrap());
+        let value = first.sign(Approve, &sample_approval_request()).unwrap();
+        assert!(again.verify(Approve, &value, Timestamp(0)).is_ok());
+        assert_eq!(path.metadata().unwrap().permissions().mode() & 0o777, 0o600);
         std::fs::write(&path, b"short").unwrap();
-        assert!(matches!(
-            ButtonKey::read_or_create(&path, &[2; 32]),
-            Err(PortError::Damaged { .. })
-        ));
+        assert!(matches!(open(2), Err(PortError::Damaged { .. })));
     }
 
     proptest! {

@@ -1,52 +1,43 @@
 //! Checks docs/guides/chatops.md: its example settings are valid, and its list of metrics is correct.
 
 use picket_chatops::settings::ChatOpsSettings;
+use picket_chatops::slack::button::ButtonAction;
 use picket_chatops::slack::interaction::OPEN_ACTION_ID;
 use std::collections::BTreeSet;
 use std::path::Path;
 
 const GUIDE: &str = include_str!("../../../../docs/guides/chatops.md");
 
+fn yaml_blocks(guide: &str) -> Vec<&str> {
+    let blocks = guide.split("```yaml\n").skip(1);
+    blocks.filter_map(|rest| rest.split("```").next()).collect()
+}
+
+fn valid_settings(text: &str) -> ChatOpsSettings {
+    let settings: ChatOpsSettings = serde_saphyr::from_str(text).unwrap();
+    assert_eq!(settings.find_problems("chatops"), []);
+    settings
+}
+
 #[test]
 fn example_settings_are_valid() {
-    let block = GUIDE
-        .split("```yaml\n")
-        .nth(1)
-        .and_then(|rest| rest.split("```").next())
-        .unwrap();
-    let text = block.replace(
-        "${TEAMS_WORKFLOW_URL}",
-        "https://prod-1.logic.example/workflows/w",
-    );
-    let settings: ChatOpsSettings = serde_saphyr::from_str(&text).unwrap();
-    assert_eq!(settings.find_problems("chatops"), []);
-    assert_eq!(settings.slack.people.len(), 2);
+    let url = "https://prod-1.logic.example/workflows/w";
+    let text = yaml_blocks(GUIDE)[0].replace("${TEAMS_WORKFLOW_URL}", url);
+    assert_eq!(valid_settings(&text).slack.people.len(), 2);
 }
 
 #[test]
 fn example_answer_settings_are_valid() {
-    let guide = include_str!("../../../../docs/guides/alerts.md");
-    let block = guide
-        .split("```yaml\n")
-        .find(|block| block.starts_with("answers:"))
-        .and_then(|rest| rest.split("```").next())
-        .unwrap();
-    let text = format!(
-        "slack: {{ bot_token_file: /run/secrets/slack-bot-token, channel: C012AB3CD }}\n{block}"
-    );
-    let settings: ChatOpsSettings = serde_saphyr::from_str(&text).unwrap();
-    assert_eq!(settings.find_problems("chatops"), []);
+    let mut blocks = yaml_blocks(include_str!("../../../../docs/guides/alerts.md")).into_iter();
+    let block = blocks.find(|block| block.starts_with("answers:")).unwrap();
+    let slack = "slack: { bot_token_file: /run/secrets/slack-bot-token, channel: C012AB3CD }";
+    let settings = valid_settings(&format!("{slack}\n{block}"));
     assert!(!settings.answers.is_off());
 }
 
 #[test]
 fn manifest_names_interaction_route() {
-    let manifest = GUIDE
-        .split("```yaml\n")
-        .nth(2)
-        .and_then(|rest| rest.split("```").next())
-        .unwrap();
-    let manifest: serde_json::Value = serde_saphyr::from_str(manifest).unwrap();
+    let manifest: serde_json::Value = serde_saphyr::from_str(yaml_blocks(GUIDE)[1]).unwrap();
     let url = manifest["settings"]["interactivity"]["request_url"]
         .as_str()
         .unwrap();
@@ -56,23 +47,7 @@ fn manifest_names_interaction_route() {
         serde_json::json!(["chat:write"])
     );
     // The link button must not approve or deny.
-    assert_eq!(
-        picket_chatops::slack::button::ButtonAction::from_action_id(OPEN_ACTION_ID),
-        None
-    );
-}
-
-fn append_source_files(folder: &Path, into: &mut String) {
-    for entry in std::fs::read_dir(folder)
-        .unwrap()
-        .map(|e| e.unwrap().path())
-    {
-        if entry.is_dir() {
-            append_source_files(&entry, into);
-        } else {
-            into.push_str(&std::fs::read_to_string(entry).unwrap());
-        }
-    }
+    assert_eq!(ButtonAction::from_action_id(OPEN_ACTION_ID), None);
 }
 
 fn metric_names(text: &str) -> BTreeSet<String> {
@@ -87,11 +62,9 @@ fn metric_names(text: &str) -> BTreeSet<String> {
 
 #[test]
 fn the_guide_names_every_metric_and_no_other() {
-    let mut code = String::new();
-    append_source_files(
-        &Path::new(env!("CARGO_MANIFEST_DIR")).join("src"),
-        &mut code,
-    );
+    let files = picket_test_kit::files_below(&Path::new(env!("CARGO_MANIFEST_DIR")).join("src"));
+    let read = |file| std::fs::read_to_string(file).unwrap();
+    let code: String = files.into_iter().map(read).collect();
     assert!(!metric_names(&code).is_empty());
     assert_eq!(metric_names(&code), metric_names(GUIDE));
 }

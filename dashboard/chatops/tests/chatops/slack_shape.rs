@@ -3,6 +3,7 @@
 
 use picket_test_kit::assert_has;
 use serde_json::Value;
+use std::collections::BTreeSet;
 
 fn utf16_len(text: &str) -> usize {
     text.encode_utf16().count()
@@ -113,58 +114,47 @@ fn check_button(value: &Value, at: &str) {
     }
 }
 
+/// Returns a list that must have between one and `max` items.
+fn items<'a>(list: &'a Value, max: usize, at: &str) -> &'a [Value] {
+    let items = list.as_array().expect(at);
+    assert!((1..=max).contains(&items.len()), "{at}");
+    items
+}
+
 /// Checks the blocks of a message.
 pub fn check_blocks(blocks: &Value) {
-    let blocks = blocks.as_array().expect("blocks are a list");
-    assert!((1..=50).contains(&blocks.len()));
-    for (n, block) in blocks.iter().enumerate() {
-        let at = format!("block {n}");
+    for (n, block) in items(blocks, 50, "blocks").iter().enumerate() {
+        let at = &format!("block {n}");
         match block["type"].as_str().unwrap() {
-            "header" => check_text_object(
-                &check_allowed_keys(block, &["type", "text"], &at)["text"],
-                150,
-                true,
-                &at,
-            ),
+            "header" => {
+                check_allowed_keys(block, &["type", "text"], at);
+                check_text_object(&block["text"], 150, true, at);
+            }
             "section" => {
-                let map = check_allowed_keys(block, &["type", "text", "fields"], &at);
-                assert!(
-                    map.contains_key("text") || map.contains_key("fields"),
-                    "{at} says nothing"
-                );
-                map.get("text")
-                    .into_iter()
-                    .for_each(|t| check_text_object(t, 3000, false, &at));
-                if let Some(fields) = map.get("fields") {
-                    let fields = fields.as_array().unwrap();
-                    assert!((1..=10).contains(&fields.len()), "{at}");
-                    fields
-                        .iter()
-                        .for_each(|f| check_text_object(f, 2000, false, &at));
+                check_allowed_keys(block, &["type", "text", "fields"], at);
+                let (text, fields) = (block.get("text"), block.get("fields"));
+                assert!(text.or(fields).is_some(), "{at} says nothing");
+                if let Some(text) = text {
+                    check_text_object(text, 3000, false, at);
+                }
+                for field in fields.into_iter().flat_map(|list| items(list, 10, at)) {
+                    check_text_object(field, 2000, false, at);
                 }
             }
             "context" => {
-                let elements = check_allowed_keys(block, &["type", "elements"], &at)["elements"]
-                    .as_array()
-                    .unwrap();
-                assert!((1..=10).contains(&elements.len()), "{at}");
-                elements
-                    .iter()
-                    .for_each(|e| check_text_object(e, 2000, false, &at));
+                check_allowed_keys(block, &["type", "elements"], at);
+                for element in items(&block["elements"], 10, at) {
+                    check_text_object(element, 2000, false, at);
+                }
             }
             "actions" => {
-                let elements = check_allowed_keys(block, &["type", "elements"], &at)["elements"]
-                    .as_array()
-                    .unwrap();
-                assert!((1..=25).contains(&elements.len()), "{at}");
-                elements.iter().for_each(|e| check_button(e, &at));
-                let mut ids: Vec<_> = elements
-                    .iter()
-                    .map(|e| e["action_id"].as_str().unwrap())
-                    .collect();
-                ids.sort_unstable();
-                ids.dedup();
-                assert_eq!(ids.len(), elements.len(), "{at}: duplicate action_id");
+                check_allowed_keys(block, &["type", "elements"], at);
+                let mut ids = BTreeSet::new();
+                for button in items(&block["elements"], 25, at) {
+                    check_button(button, at);
+                    let is_new = ids.insert(button["action_id"].as_str());
+                    assert!(is_new, "{at}: duplicate action_id");
+                }
             }
             other => panic!("{at}: {other}"),
         }

@@ -20,11 +20,8 @@ use tokio::sync::Semaphore;
 
 async fn ask(running: &RunningDashboard, user: &str, question: &str) -> Answer {
     let body = json!({ "question": question });
-    running
-        .user(user)
-        .post(routes::ASK.path, &body)
-        .await
-        .json()
+    let user = running.user(user);
+    user.post(routes::ASK.path, &body).await.json()
 }
 
 async fn search(running: &RunningDashboard, user: &str, question: &str) -> String {
@@ -136,7 +133,7 @@ async fn a_viewer_gets_a_search_and_never_the_model() {
 #[tokio::test]
 async fn a_post_mortem_is_found_once_confirmed_and_only_by_those_who_see_its_incident() {
     let running = start_with_teams().await;
-    let shopper = running.user("shopper");
+    let [shopper, viewer] = running.users(["shopper", "viewer"]);
     let mut record = samples::diagnosed_incident("inc-1", "cart", "");
     record.diagnosis.as_mut().unwrap().evidence[0].text = "cart logs <img src=x>\n# ![a](b)".into();
     let other = ServiceId::new("east", "treasury", "vault-ledger");
@@ -144,10 +141,7 @@ async fn a_post_mortem_is_found_once_confirmed_and_only_by_those_who_see_its_inc
     record.investigation = Some(Box::new(samples::investigation("the neighbour leaks")));
     running.publish_incident(&record).await;
     let page = routes::INCIDENT.of("inc-1");
-    running
-        .user("viewer")
-        .wait_for(&page, "the neighbour leaks")
-        .await;
+    viewer.wait_for(&page, "the neighbour leaks").await;
     assert_lacks(&shopper.get(&page).await.text, &["neighbour"]);
 
     let export = routes::POST_MORTEM.of("inc-1");
@@ -215,10 +209,8 @@ async fn timeline_post_mortem_and_export_name_the_people() {
             "request_id": format!("mute-of-{user}"), "incident": incident,
             "service": "east/shop/cart", "duration": "1h", "why": "a sale",
         });
-        running
-            .user(user)
-            .command(routes::MUTE.path, &body, 200)
-            .await;
+        let user = running.user(user);
+        user.command(routes::MUTE.path, &body, 200).await;
     }
     let reply = clerk.wait_for(&page, "user:admin muted").await;
     let shown: IncidentDetail = reply.json();

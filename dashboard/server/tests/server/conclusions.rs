@@ -64,10 +64,8 @@ async fn a_card_says_why_there_is_no_conclusion_and_then_warns() {
     (run.conclusion, run.offer, run.end) = (None, None, InvestigationEnd::Queued);
     for (found, awaited, warns) in [(queued, "is busy", false), (concluded, "It leaks", true)] {
         publish_investigation(&running, &found).await;
-        let reply = running
-            .user("admin")
-            .wait_for(routes::APPROVALS.path, awaited)
-            .await;
+        let admin = running.user("admin");
+        let reply = admin.wait_for(routes::APPROVALS.path, awaited).await;
         for entry in reply.json::<Approvals>().entries {
             let warning = entry
                 .advice

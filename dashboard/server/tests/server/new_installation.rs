@@ -120,10 +120,8 @@ async fn another_teams_usage_does_not_measure_savings() {
     };
     running.publish(&checks.topic(), &checks).await;
     admin.wait_for(path, r#""not_measured":"""#).await;
-    running
-        .user("shopper")
-        .wait_for(path, "no metrics of memory")
-        .await;
+    let shopper = running.user("shopper");
+    shopper.wait_for(path, "no metrics of memory").await;
     let of_shop = format!("{path}&namespace=shop");
     admin.wait_for(&of_shop, "no metrics of memory").await;
     running.shut_down().await;

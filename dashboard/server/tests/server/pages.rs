@@ -11,7 +11,7 @@ use picket_dashboard_api::incidents::IncidentDetail;
 use picket_dashboard_api::list::Page;
 use picket_dashboard_api::policy::{PolicyPage, PolicyVersion, Preview, Validation};
 use picket_dashboard_api::wire::Incident;
-use picket_store::{RecordBatch, StoreRequest};
+use picket_store::RecordBatch;
 use picket_test_kit::{assert_has, assert_lacks};
 use serde_json::{Value, json};
 use std::sync::atomic::Ordering;
@@ -112,11 +112,7 @@ async fn incident_has_its_curves_and_the_exact_change_and_can_be_judged() {
         blast_radius: vec![(incident.service, 0)],
         ..IncidentCurves::default()
     }];
-    running
-        .mesh
-        .store
-        .answer(&StoreRequest::PutCurves { curves })
-        .await;
+    running.store_curves(curves).await;
     let reply = kim.wait_for("/api/incidents/inc-1", "512Mi").await;
     let detail: IncidentDetail = reply.json();
     let points = detail.curves[0]

@@ -22,10 +22,8 @@ async fn save(running: &RunningDashboard, agent: &str, form: &PolicyForm) {
     let request_id = format!("policy-{version:04}");
     let body =
         json!({ "form": form, "version": version, "comment": "why", "request_id": request_id });
-    running
-        .visitor()
-        .command(&routes::SAVE_POLICY.of(agent), &body, 200)
-        .await;
+    let path = routes::SAVE_POLICY.of(agent);
+    running.visitor().command(&path, &body, 200).await;
 }
 
 #[tokio::test]

@@ -219,11 +219,8 @@ async fn every_route_is_refused_below_its_role_by_the_dashboard_and_by_the_coord
         let reply = visitor.send(&request, COMMAND_HEADERS, "{}").await;
         assert_eq!(reply.status, 401, "{route:?}");
         if FOR_PEOPLE.contains(route) {
-            assert_eq!(
-                call(&running, "bot", route, 1).await.status,
-                403,
-                "{route:?}"
-            );
+            let of_bot = call(&running, "bot", route, 1).await;
+            assert_eq!(of_bot.status, 403, "{route:?}");
         }
         if route.is_post && ![routes::STOP, routes::CALL_TOOL, routes::ASK].contains(route) {
             let Reply { status, text, .. } = call(&running, "outsider", route, 1).await;
@@ -266,11 +263,8 @@ async fn no_route_shows_a_team_the_workloads_of_another() {
             let is_shown = text.contains("vault") || text.contains("treasury");
             assert!(!is_shown, "{route:?}: {text}");
         }
-        if call(&running, "admin", route, 2)
-            .await
-            .text
-            .contains("vault")
-        {
+        let text = call(&running, "admin", route, 2).await.text;
+        if text.contains("vault") {
             shown_to_admin.push(*route);
         }
     }

@@ -87,10 +87,8 @@ async fn remarks_and_mutes_reach_the_incident_and_the_audit_but_no_earlier_incid
     let old = incident_with(&running, "inc-0", "inc-0").await.steering;
     assert_eq!((old.remarks.len(), old.mute), (0, None));
     for (user, cluster, count) in [("clerk", "", 1), ("clerk", "west", 0), ("outsider", "", 0)] {
-        let all: Vec<Mute> = running
-            .user(user)
-            .read(&format!("/api/mutes?cluster={cluster}"))
-            .await;
+        let path = format!("/api/mutes?cluster={cluster}");
+        let all: Vec<Mute> = running.user(user).read(&path).await;
         assert_eq!(all.len(), count, "{user} {cluster}");
     }
 

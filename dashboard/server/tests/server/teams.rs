@@ -35,10 +35,8 @@ async fn team_freezes_its_scope_under_a_policy_from_a_file_and_ends_only_its_own
         let freeze =
             json!({ "cluster": cluster, "namespace": "*", "until": "4h", "why": "a sale" });
         let body = json!({ "request_id": "freeze-01", "freeze": freeze });
-        running
-            .user(user)
-            .command(routes::RESTRICT.path, &body, 200)
-            .await;
+        let user = running.user(user);
+        user.command(routes::RESTRICT.path, &body, 200).await;
     }
     let reply = clerk.wait_for("/api/overview", "north").await;
     let overview: Overview = reply.json();

@@ -3,6 +3,7 @@
 use picket_sign_in::api;
 use reqwest::header::{COOKIE, HeaderMap, ORIGIN, SET_COOKIE};
 use reqwest::{Method, RequestBuilder, Url};
+use serde::de::DeserializeOwned;
 use std::collections::BTreeMap;
 use std::path::Path;
 use std::time::Duration;
@@ -20,6 +21,11 @@ impl Page {
     pub fn assert(&self, status: u16, text: &str) {
         let holds = self.status == status && self.text.contains(text);
         assert!(holds, "expected {status} and `{text}`: {self:?}");
+    }
+
+    #[track_caller]
+    pub fn json<T: DeserializeOwned>(&self) -> T {
+        serde_json::from_str(&self.text).expect(&self.text)
     }
 
     pub fn header(&self, name: &str) -> &str {

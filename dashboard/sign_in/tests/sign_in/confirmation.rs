@@ -1,8 +1,6 @@
 //! Tests that a second approval needs a new proof of identity, for exactly one action.
 
-use crate::browser::Browser;
 use crate::mesh::{Mesh, PASSWORD, operator};
-use picket_coordinator_client::OnBehalfOf;
 use picket_core::access::{Binding, Role};
 use picket_core::action::{Action, Remediation};
 use picket_core::anomaly::Symptom;
@@ -16,9 +14,8 @@ use picket_core::limits::LimitRule;
 use picket_core::phase::Phase;
 use picket_core::ports::Coordinator as _;
 use picket_core::proposal::Proposal;
-use picket_core::secret::Secret;
 use picket_core::severity::Severity;
-use picket_sign_in::api::{self, Session};
+use picket_sign_in::api;
 
 fn approval_of(entry: &LedgerEntry) -> Command {
     Command::Approve {
@@ -109,18 +106,6 @@ async fn read_entry(mesh: &Mesh) -> LedgerEntry {
     client.entries(10).await.unwrap().remove(0)
 }
 
-/// Sends a command as the dashboard does, with the Picket token of the browser's session.
-async fn submit_as_dashboard(mesh: &Mesh, browser: &mut Browser, command: Command) -> Answer {
-    let session: Session = serde_json::from_str(&browser.get(api::SESSION).await.text).unwrap();
-    let user = mesh
-        .client(&Principal::Dashboard)
-        .on_behalf_of(OnBehalfOf::Token {
-            token: Secret::new(session.token),
-            confirmation: None,
-        });
-    user.submit_once(command).await.unwrap()
-}
-
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_warning_that_arrives_while_the_page_is_open_asks_again() {
     let mesh = Mesh::start().await;
@@ -144,7 +129,8 @@ async fn local_user_confirms_with_the_password() {
     let mut kim = mesh.add_user("kim", Role::Approver).await;
     let mut lee = mesh.add_user("lee", Role::Viewer).await;
     let (entry, target) = half_approved_action(&mesh).await;
-    let answer = submit_as_dashboard(&mesh, &mut kim, approval_of(&entry)).await;
+    let dashboard = mesh.client_for(kim.get(api::SESSION).await.json());
+    let answer = dashboard.submit_once(approval_of(&entry)).await.unwrap();
     let Answer::Refused { violations } = &answer else {
         panic!("{answer:?}");
     };
@@ -154,20 +140,18 @@ async fn local_user_confirms_with_the_password() {
     let page = kim.get(&target).await;
     page.assert(200, "&lt;b&gt; needs memory");
     page.assert(200, "human:operator");
-    let (action, proof) = (page.action(), |name: &str| {
-        format!("name={name}&password={PASSWORD}")
-    });
-    kim.submit(&action, "name=kim").await.assert(401, "wrong");
-    kim.submit(&action, &proof("lee"))
-        .await
-        .assert(403, "you proved to be lee");
-    lee.submit(&action, &proof("lee"))
-        .await
-        .assert(409, "Refused");
+    let action = page.action();
     let changed = action.replace(&entry.digest.0, &"0".repeat(64));
-    kim.submit(&changed, &proof("kim"))
-        .await
-        .assert(404, "has changed");
+    let proof = |name: &str| format!("name={name}&password={PASSWORD}");
+    for (target, form, status, why) in [
+        (&action, "name=kim".to_owned(), 401, "wrong"),
+        (&action, proof("lee"), 403, "you proved to be lee"),
+        (&changed, proof("kim"), 404, "has changed"),
+    ] {
+        kim.submit(target, &form).await.assert(status, why);
+    }
+    let of_viewer = lee.submit(&action, &proof("lee")).await;
+    of_viewer.assert(409, "Refused");
     assert_eq!(read_entry(&mesh).await.approved_by, None);
 
     assert_eq!(

@@ -71,11 +71,7 @@ async fn sessions_end() {
     kim.sign_in("kim", PASSWORD).await.assert(401, "wrong");
 
     kim.set_password(&link, PASSWORD).await.assert(200, "kim");
-    let path = format!("{}?name=kim", api::USERS);
-    assert_eq!(
-        mesh.administer(Method::DELETE, &path, Value::Null).await.0,
-        204
-    );
+    assert_eq!(mesh.remove(api::USERS, "kim").await, 204);
     kim.get("/").await.assert(401, "has ended");
 }
 
@@ -124,7 +120,7 @@ async fn new_user_with_a_removed_users_name_has_no_role_and_is_told_so() {
     page.assert(204, "");
     let page = manage(&mut ada, Method::POST, kim).await;
     page.assert(200, "user:kim has no role yet");
-    let link: api::Secret = serde_json::from_str(&page.text).unwrap();
+    let link: api::Secret = page.json();
     let page = mesh.browser().set_password(&link.secret, PASSWORD).await;
     page.assert(200, "has no role in Picket");
 }
@@ -203,14 +199,11 @@ async fn passwords_need_a_private_connection_and_the_own_origin() {
 async fn terminal_gets_its_session_through_the_browser() {
     let mesh = Mesh::start().await;
     let mut kim = mesh.add_user("kim", Role::Viewer).await;
-    let (token, mut terminal) = (secret::generate(), mesh.browser());
+    let token = secret::generate();
     let hash = secret::hash(&token);
     let page = kim.get(&format!("{}?terminal={hash}", api::SIGN_IN)).await;
     page.assert(200, &secret::short_code(&hash));
-    let mut ask_with = async |bearer: &str| {
-        let request = terminal.request(Method::GET, "/").bearer_auth(bearer);
-        terminal.send(request).await
-    };
+    let ask_with = async |token: &str| mesh.get_with_token(token, "/").await;
     ask_with(&token).await.assert(401, "");
 
     let form = format!("name=kim&password={PASSWORD}");
@@ -246,18 +239,12 @@ async fn only_admins_manage_accounts_and_none_gets_around_the_second_admin() {
     mesh.grant("group:oncall", Role::Approver).await;
     mesh.grant("service:ci", Role::Viewer).await;
     mesh.require_second_admin_for_grants().await;
+    let in_group = json!({ "name": "eve", "groups": ["oncall"] });
+    let token = json!({ "name": "ci", "lifetime_ms": 1000 });
     for (path, body, status) in [
         (api::USERS, json!({ "name": "kim", "reset": true }), 403),
-        (
-            api::USERS,
-            json!({ "name": "eve", "groups": ["oncall"] }),
-            403,
-        ),
-        (
-            api::TOKENS,
-            json!({ "name": "ci", "lifetime_ms": 1000 }),
-            403,
-        ),
+        (api::USERS, in_group, 403),
+        (api::TOKENS, token, 403),
         (api::USERS, json!({ "name": "eve" }), 200),
         (api::USERS, json!({ "name": "eve" }), 409),
         (api::USERS, json!({ "name": "<b>" }), 400),

@@ -1,17 +1,18 @@
 //! One coordinator node, and a sign-in process behind a stand-in for the dashboard.
 
-use crate::browser::Browser;
+use crate::browser::{Browser, Page};
 use crate::provider::Provider;
 use axum::extract::Request;
 use axum::response::IntoResponse as _;
+use picket_adapters::clock::wall_clock;
 use picket_coordinator::tls::{TlsIdentity, principal_of};
 use picket_coordinator::{NodeConfig, NodeHandle, RaftTimers, pki, serve_on};
-use picket_coordinator_client::CoordinatorClient;
+use picket_coordinator_client::{CoordinatorClient, OnBehalfOf};
 use picket_core::access::{AccessChange, Binding, Role, SecondAdmin};
 use picket_core::config::SignInSettings;
 use picket_core::coordination::{Answer, Command};
 use picket_core::ids::{AgentKind, Principal};
-use picket_core::time::Timestamp;
+use picket_core::secret::Secret;
 use picket_sign_in::client::{ModelWarnings, SignIn as _, SignInClient};
 use picket_sign_in::listen::{self, Identify};
 use picket_sign_in::{ServiceSettings, SignInService, api, router};
@@ -23,15 +24,10 @@ use std::num::NonZeroU32;
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicI64, Ordering};
 use std::sync::{Arc, Mutex};
-use std::time::SystemTime;
 use tokio::net::TcpListener;
 use tokio::task::JoinSet;
 
 pub const PASSWORD: &str = "long-enough-for-a-test";
-
-fn wall_clock() -> Timestamp {
-    Timestamp(SystemTime::UNIX_EPOCH.elapsed().unwrap().as_millis() as i64)
-}
 
 async fn bind() -> (TcpListener, String) {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
@@ -112,13 +108,21 @@ impl Mesh {
     pub async fn with_provider() -> (Self, Provider) {
         let mut mesh = Self::start().await;
         mesh.grant("group:oncall", Role::Approver).await;
-        let started = mesh.restart(|url, settings| {
+        let provider = mesh.restart_with_provider(|_| ()).await;
+        (mesh, provider)
+    }
+
+    pub async fn restart_with_provider(
+        &mut self,
+        configure: impl FnOnce(&mut SignInSettings),
+    ) -> Provider {
+        let started = self.restart(|url, settings| {
             let provider = Provider::start(url);
             settings.provider = provider.settings();
+            configure(settings);
             provider
         });
-        let provider = started.await;
-        (mesh, provider)
+        started.await
     }
 
     /// Replaces the sign-in process and the dashboard. `configure` gets the new address.
@@ -185,6 +189,22 @@ impl Mesh {
         Browser::new(&self.url, &self.path("pki/ca.pem"))
     }
 
+    /// Reads a page as a script does.
+    pub async fn get_with_token(&self, token: &str, path: &str) -> Page {
+        let mut script = self.browser();
+        let request = script.request(Method::GET, path).bearer_auth(token);
+        script.send(request).await
+    }
+
+    /// Returns the client with which the dashboard acts for a session.
+    pub fn client_for(&self, session: api::Session) -> CoordinatorClient {
+        let dashboard = self.client(&Principal::Dashboard);
+        dashboard.on_behalf_of(OnBehalfOf::Token {
+            token: Secret::new(session.token),
+            confirmation: None,
+        })
+    }
+
     /// Submits a command with an admin's certificate.
     pub async fn submit(&self, command: impl Into<Command>) -> Answer {
         let client = self.client(&operator());
@@ -213,6 +233,12 @@ impl Mesh {
         let answer = picket_http::send(request, 1 << 20).await.unwrap();
         let json = serde_json::from_slice(&answer.body).unwrap_or_default();
         (answer.status, json)
+    }
+
+    /// Removes a user or token, and returns the status.
+    pub async fn remove(&self, path: &str, name: &str) -> u16 {
+        let path = format!("{path}?name={}", api::encode(name));
+        self.administer(Method::DELETE, &path, Value::Null).await.0
     }
 
     /// Adds a user or token, and returns the link or the token.

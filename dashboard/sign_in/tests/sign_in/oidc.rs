@@ -7,7 +7,7 @@ use picket_core::access::Role;
 use picket_core::config::IdentityProvider;
 use picket_sign_in::api;
 use reqwest::{Method, Url};
-use serde_json::{Value, json};
+use serde_json::json;
 use std::sync::atomic::Ordering;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -103,12 +103,9 @@ async fn private_ca_and_groups_from_the_id_token() {
 async fn providers_user_cannot_take_a_local_users_name() {
     let mut mesh = Mesh::start().await;
     mesh.add_user("lee", Role::Admin).await;
-    let started = mesh.restart(|url, settings| {
-        let provider = Provider::start(url);
-        settings.provider = provider.settings();
+    let started = mesh.restart_with_provider(|settings| {
         settings.local_users = false;
         settings.provider.name_claim = "name".to_owned();
-        provider
     });
     let _provider = started.await;
     let page = mesh.browser().use_provider(api::SIGN_IN, "lee").await;
@@ -129,20 +126,15 @@ async fn upgrade_keeps_an_unverified_address_for_its_first_account_only() {
     let mut mesh = Mesh::start().await;
     mesh.grant("group:oncall", Role::Approver).await;
     let file = mesh.path("sign_in/accounts.json");
-    let started = mesh.restart(|url, settings| {
-        std::fs::write(file, r#"{"users":{},"tokens":{},"sessions":{}}"#).unwrap();
-        let provider = Provider::start(url);
-        settings.provider = provider.settings();
-        provider
-    });
+    let empty = r#"{"users":{},"tokens":{},"sessions":{}}"#;
+    let started = mesh.restart_with_provider(|_| std::fs::write(file, empty).unwrap());
     let _provider = started.await;
     let sign_in = async |login| mesh.browser().use_provider(api::SIGN_IN, login).await;
     assert_eq!(sign_in("kim.1").await.text, "kim@example.com");
     sign_in("kim.2").await.assert(403, "picket user rm");
     assert_eq!(sign_in("kim.1").await.text, "kim@example.com");
 
-    let path = format!("{}?name=kim%40example.com", api::USERS);
-    mesh.administer(Method::DELETE, &path, Value::Null).await;
+    mesh.remove(api::USERS, "kim@example.com").await;
     assert_eq!(sign_in("kim.2").await.text, "kim@example.com");
 }
 
@@ -158,12 +150,10 @@ async fn read_only_token_pauses_a_week_after_its_owners_last_sign_in() {
         .bearer_auth(&kim.cookies["picket_session"])
         .header("x-picket", "1")
         .json(&json!({ "name": "mcp", "lifetime_ms": 90 * DAY_MS }));
-    let token: api::Secret = serde_json::from_str(&kim.send(request).await.text).unwrap();
+    let token: api::Secret = kim.send(request).await.json();
     let read_after = async |days: i64| {
         mesh.ahead_ms.store(days * DAY_MS, Ordering::Relaxed);
-        let mut script = mesh.browser();
-        let request = script.request(Method::GET, "/").bearer_auth(&token.secret);
-        script.send(request).await
+        mesh.get_with_token(&token.secret, "/").await
     };
     read_after(6).await.assert(200, "kim@example.com");
     read_after(8).await.assert(401, "has not signed in");

@@ -92,33 +92,21 @@ mod tests {
             api_key_file: path.clone(),
             ..ModelServer::default()
         };
-        let provider = ReasonerProvider::Openai;
-        let key = ApiKey::read(&named, provider, |_| None).unwrap().unwrap();
-        assert_eq!(
-            (&*key.reveal(), format!("{key:?}").contains("hush")),
-            ("sk-hush", false)
-        );
+        let from_file = || ApiKey::read(&named, ReasonerProvider::Openai, |_| None);
+        let key = from_file().unwrap().unwrap();
+        assert_eq!(&*key.reveal(), "sk-hush");
+        assert!(!format!("{key:?}").contains("hush"));
         std::fs::write(&path, "\n").unwrap();
-        assert!(
-            ApiKey::read(&named, provider, |_| None)
-                .unwrap_err()
-                .to_string()
-                .contains("holds no token")
-        );
+        let error = from_file().unwrap_err().to_string();
+        assert!(error.contains("holds no token"), "{error}");
         let environment = |name: &str| (name == "OPENAI_API_KEY").then(|| "sk-env".to_owned());
-        assert_eq!(
-            ApiKey::read(&ModelServer::default(), provider, environment).unwrap(),
-            ApiKey::from_text("sk-env")
-        );
-        assert_eq!(
-            ApiKey::read(
-                &ModelServer::default(),
-                ReasonerProvider::Anthropic,
-                environment
-            )
-            .unwrap(),
-            None
-        );
+        for (provider, expected) in [
+            (ReasonerProvider::Openai, ApiKey::from_text("sk-env")),
+            (ReasonerProvider::Anthropic, None),
+        ] {
+            let key = ApiKey::read(&ModelServer::default(), provider, environment);
+            assert_eq!(key.unwrap(), expected, "{provider:?}");
+        }
         assert_eq!(ApiKey::from_text("two\nlines"), None);
     }
 }

@@ -15,7 +15,6 @@ use picket_core::ports::Readings;
 use picket_core::severity::Severity;
 use picket_core::telemetry_coverage::{ServiceCoverage, TelemetryCoverage};
 use picket_core::topics::{PublishedService, graph_topic};
-use picket_store::{StoreRequest, StoreResponse};
 use serde_json::json;
 
 pub const WORKLOADS: usize = 2_000;
@@ -159,13 +158,7 @@ async fn publish_incident(running: &RunningDashboard, index: usize) {
         let entry = samples::entry_for_incident(&action, &record, state, record.incident.severity);
         record.entry = Some(entry.id.clone());
         running.put_entry(entry);
-        let curves = vec![recording(&record)];
-        let answer = running
-            .mesh
-            .store
-            .answer(&StoreRequest::PutCurves { curves })
-            .await;
-        assert_eq!(answer, StoreResponse::Accepted);
+        running.store_curves(vec![recording(&record)]).await;
     }
     running.publish_incident(&record).await;
 }

@@ -15,6 +15,7 @@ use picket_core::coordination::{Command, LeaseView, LedgerEntry, PhaseView};
 use picket_core::episodes::EpisodeGroups;
 use picket_core::fleet::{FleetMember, JoinStage};
 use picket_core::ids::{AgentKind, Principal};
+use picket_core::incident_curves::IncidentCurves;
 use picket_core::incident_record::{Freshness, IncidentRecord};
 use picket_core::ledger::EntryState;
 use picket_core::parts::{Part, PartHealth, PartState};
@@ -22,7 +23,7 @@ use picket_core::phase::{GateRule, Phase, PhaseState, evaluate_promotion_gate};
 use picket_core::ports::Bus as _;
 use picket_core::time::Timestamp;
 use picket_dashboard_server::{Dashboard, DashboardConfig, QuestionModel};
-use picket_store::RecordBatch;
+use picket_store::{RecordBatch, StoreRequest, StoreResponse};
 use picket_test_kit::{Ledger, ScriptedCoordinator};
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -212,6 +213,12 @@ impl RunningDashboard {
 
     pub async fn store(&self, batch: RecordBatch) {
         self.mesh.store.write(batch).await.unwrap();
+    }
+
+    pub async fn store_curves(&self, curves: Vec<IncidentCurves>) {
+        let request = StoreRequest::PutCurves { curves };
+        let answer = self.mesh.store.answer(&request).await;
+        assert_eq!(answer, StoreResponse::Accepted);
     }
 
     /// Makes this the only component that reports its health.
