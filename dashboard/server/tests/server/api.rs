@@ -245,6 +245,10 @@ async fn survives_unreadable_record_and_reports_outage() {
     running.coordinator.lock().is_down = false;
     let has_none = |delta: Delta| delta.clock.is_some_and(|clock| clock.fault.is_empty());
     events.until(has_none).await;
+
+    running.mesh.refuses_roles.store(true, Ordering::SeqCst);
+    kim.wait_for("/api/snapshot", "Data may be out of date")
+        .await;
     running.shut_down().await;
 }
 

@@ -48,6 +48,7 @@ pub struct FakeMesh {
     pub parts: Mutex<Vec<PartState>>,
     pub is_bus_down: AtomicBool,
     pub is_store_down: AtomicBool,
+    pub refuses_roles: AtomicBool,
     /// Every command that the dashboard has sent, with its sender.
     pub sent: Mutex<Vec<(Principal, Command)>>,
     /// How often the dashboard has read the status.
@@ -94,6 +95,7 @@ impl FakeMesh {
             store: Arc::new(store),
             is_bus_down: AtomicBool::new(false),
             is_store_down: AtomicBool::new(false),
+            refuses_roles: AtomicBool::new(false),
             sent: Mutex::default(),
             parts: Mutex::default(),
             polls: AtomicU32::new(0),
@@ -187,6 +189,9 @@ impl Mesh for FakeMesh {
     }
 
     fn roles(&self) -> Call<'_, RolesView> {
+        if self.refuses_roles.load(Ordering::SeqCst) {
+            return Box::pin(ready(Err(PortError::refused("roles", "not allowed"))));
+        }
         Box::pin(ready(Ok(self.state().roles())))
     }
 
