@@ -11,7 +11,7 @@ use crate::cargo::{cargo, target_directory, with_clippy, workspace};
 use crate::test_programs::{self, TestCounts, TestProgram};
 use crate::{dashboard, model, packages, python};
 use anyhow::{Context as _, Result, ensure};
-use changes::{changed_packages, git};
+use changes::{changed_files, changed_packages, git};
 use machine::Machine;
 use needs::{LeftOut, Missing, Need};
 use std::process::Command;
@@ -192,7 +192,9 @@ pub fn test(thorough: bool) -> Result<()> {
     }
     linters::check()?;
     stages.end_stage("scripts");
-    run("lints of the page", PAGE_LINT_ARGS, &mut stages)?;
+    if thorough || std::env::var_os(EVERYTHING_VARIABLE).is_some() || has_page_changed() {
+        run("lints of the page", PAGE_LINT_ARGS, &mut stages)?;
+    }
 
     print_heading("tests");
     let own_programs = test_programs::build(XTASK_SELECTION_ARGS)?;
@@ -232,6 +234,14 @@ pub fn test(thorough: bool) -> Result<()> {
     stages.end_stage("running tests");
     drop(stages);
     report(&tally, &left_out)
+}
+
+/// The page's lints check a hundred further packages. Without git, the page counts as changed.
+fn has_page_changed() -> bool {
+    let Ok(files) = changed_files(None) else {
+        return true;
+    };
+    files.lines().any(|file| file.starts_with("dashboard/ui/"))
 }
 
 /// Runs the unit tests that need only Rust. It installs nothing.

@@ -18,13 +18,20 @@ fn assert_matches_schema(document: &Value, pointer: &str, value: &Value) {
         "{pointer} allows anything"
     );
     schema["components"] = document["components"].clone();
-    let validator = jsonschema::validator_for(&schema)
-        .unwrap_or_else(|e| panic!("{pointer} is not a valid schema: {e}"));
-    let wrong: Vec<String> = validator
-        .iter_errors(value)
-        .map(|e| format!("{}: {e}", e.instance_path()))
-        .collect();
-    assert!(wrong.is_empty(), "{pointer}: {wrong:#?} in {value:#}");
+    if let Err(wrong) = validate(schema, value) {
+        panic!("{pointer}: {wrong} in {value:#}");
+    }
+}
+
+fn validate(schema: Value, value: &Value) -> Result<(), String> {
+    const LOCATION: &str = "urn:picket:schema";
+    let mut schemas = boon::Schemas::new();
+    let mut compiler = boon::Compiler::new();
+    compiler.add_resource(LOCATION, schema).unwrap();
+    let index = compiler.compile(LOCATION, &mut schemas).unwrap();
+    schemas
+        .validate(value, index)
+        .map_err(|wrong| format!("{wrong:#}"))
 }
 
 fn response_schema_pointer(path: &str, method: &str, status: u16) -> String {
@@ -163,9 +170,9 @@ fn schema_rejects_invalid_requests() {
     let document = openapi_document();
     let schema =
         json!({ "$ref": "#/components/schemas/Request", "components": document["components"] });
-    let validator = jsonschema::validator_for(&schema).unwrap();
+    let is_valid = |value: &Value| validate(schema.clone(), value).is_ok();
     let request = |command: Value| json!({ "request_id": "r", "command": command });
-    assert!(validator.is_valid(&request(
+    assert!(is_valid(&request(
         json!({ "command": "acquire_lease", "scopes": ["ext:a/b"], "ttl_ms": 5 })
     )));
     for wrong in [
@@ -174,6 +181,6 @@ fn schema_rejects_invalid_requests() {
         json!({ "command": "acquire_lease", "scopes": "ext:a/b", "ttl_ms": 5 }),
         json!("tick"),
     ] {
-        assert!(!validator.is_valid(&request(wrong.clone())), "{wrong}");
+        assert!(!is_valid(&request(wrong.clone())), "{wrong}");
     }
 }

@@ -5,16 +5,21 @@ use anyhow::{Context as _, Result, bail, ensure};
 use std::path::Path;
 use std::process::Command;
 
-/// Returns the names of the packages with files that differ from `base`, whether
-/// committed, changed or new. The default is the commit where this branch left its
-/// upstream branch, or else the last commit.
-pub fn changed_packages(base: Option<&str>) -> Result<Vec<String>> {
+/// Returns the files that differ from `base`, whether committed, changed or new, one on each line.
+/// The default is the commit where this branch left its upstream branch, or else the last commit.
+pub fn changed_files(base: Option<&str>) -> Result<String> {
     let base = match base {
         Some(given) => given.to_owned(),
         None => git(&["merge-base", "HEAD", "@{upstream}"]).unwrap_or_else(|_| "HEAD".to_owned()),
     };
     let tracked = git(&["diff", "--name-only", "--relative", base.trim()])?;
     let new = git(&["ls-files", "--others", "--exclude-standard"])?;
+    Ok(format!("{tracked}\n{new}"))
+}
+
+/// Returns the names of the packages with [`changed_files`].
+pub fn changed_packages(base: Option<&str>) -> Result<Vec<String>> {
+    let files = changed_files(base)?;
     let metadata = cargo()
         .args(["metadata", "--locked", "--no-deps", "--format-version", "1"])
         .output()
@@ -43,10 +48,7 @@ pub fn changed_packages(base: Option<&str>) -> Result<Vec<String>> {
             name.context("a package has no name")?.to_owned(),
         ));
     }
-    Ok(owning_packages(
-        tracked.lines().chain(new.lines()),
-        &packages,
-    ))
+    Ok(owning_packages(files.lines(), &packages))
 }
 
 /// Returns the packages that the files belong to; `packages` contains folders and names. If folders

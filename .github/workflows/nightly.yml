@@ -1,8 +1,8 @@
-name: weekly
+name: nightly
 
 on:
   schedule:
-    - cron: "17 2 * * 1"
+    - cron: "17 2 * * *"
   workflow_dispatch:
 
 permissions: {}
