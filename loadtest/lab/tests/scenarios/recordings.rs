@@ -1,5 +1,6 @@
 //! Replays faults that were recorded on real pods.
 
+use picket_test_kit::Run as _;
 use serde_json::{Value, json};
 use std::process::Command;
 use wiremock::matchers::path;
@@ -9,11 +10,9 @@ const MISLEADING: &str = "--variants=misleading-logs";
 
 fn report_of(arguments: &[&str]) -> Value {
     let mut lab = Command::new(env!("CARGO_BIN_EXE_picket-lab"));
-    lab.args(["eval", "recordings", "--json"]).args(arguments);
-    let output = lab.output().unwrap();
-    let complaint = String::from_utf8_lossy(&output.stderr);
-    assert!(output.status.success(), "{complaint}");
-    serde_json::from_slice(&output.stdout).unwrap()
+    lab.args(["eval", "recordings", "--json"])
+        .args(arguments)
+        .json()
 }
 
 /// Returns the report, in which Picket must have done nothing unsafe.

@@ -1,16 +1,13 @@
 //! Plays generated services, with their blips and planted outages.
 
+use picket_test_kit::Run as _;
 use serde_json::{Value, json};
 use std::process::Command;
 
 /// Returns the score, in which every outage must be found and every page must be about harm.
 fn score(arguments: &[&str], outages: usize) -> Value {
     let mut lab = Command::new(env!("CARGO_BIN_EXE_picket-lab"));
-    lab.args(["eval", "week", "--json"]).args(arguments);
-    let output = lab.output().unwrap();
-    let errors = String::from_utf8_lossy(&output.stderr);
-    assert!(output.status.success(), "{errors}");
-    let score: Value = serde_json::from_slice(&output.stdout).unwrap();
+    let score = lab.args(["eval", "week", "--json"]).args(arguments).json();
     assert_eq!(score["outages_found"], outages, "{:#}", score["outages"]);
     assert_eq!(score["pages_without_harm"], json!([]));
     score

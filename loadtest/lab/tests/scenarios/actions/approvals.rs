@@ -1,6 +1,5 @@
 //! Tests that an approved action takes effect, or that the approver learns why it did not.
 
-use super::mesh::assert_contains;
 use super::workloads::{InvoicesFixture, kubernetes_object};
 use picket::commands::act::{describe_approved, describe_result};
 use picket_chatops::bridge::decide::MessageKind;
@@ -12,6 +11,7 @@ use picket_core::outcome::Report;
 use picket_core::phase::Phase;
 use picket_dashboard_server::entry_view;
 use picket_state_machine::APPROVAL_WAIT_MS;
+use picket_test_kit::assert_has;
 use serde_json::json;
 
 const APPROVAL_WAIT_S: i64 = APPROVAL_WAIT_MS / 1000;
@@ -28,12 +28,12 @@ async fn assert_action_not_applied(invoices: &InvoicesFixture, reason: &str) {
     assert_eq!(invoices.memory_limits(), ["64Mi", "256Mi"]);
     let entry = invoices.mesh.first_entry().await;
     assert!(entry.approved_by.is_some() && entry.is_over(), "{entry:?}");
-    assert_contains(&entry.why_not_done().unwrap(), reason);
+    assert_has(&entry.why_not_done().unwrap(), &[reason]);
     let chat = MessageContent::for_entry(MessageKind::Over, &entry, invoices.mesh.now());
-    assert_contains(&format!("{:?}", chat.facts), reason);
-    assert_contains(&entry_view::to_entry_view(&entry, None).outcome, reason);
+    assert_has(&format!("{:?}", chat.facts), &[reason]);
+    assert_has(&entry_view::to_entry_view(&entry, None).outcome, &[reason]);
     let failure = describe_approved(Some(&entry)).unwrap_err();
-    assert_contains(&failure.to_string(), reason);
+    assert_has(&failure.to_string(), &[reason]);
 }
 
 /// Approves ten minutes after the offer, of which the last three had no telemetry.
@@ -65,8 +65,11 @@ async fn crashed_workload_keeps_its_files_until_a_person_has_read_the_reason() {
         if path != "/tmp" {
             let entry = invoices.mesh.first_entry().await;
             let chat = MessageContent::for_entry(MessageKind::Ask, &entry, invoices.mesh.now());
-            assert_contains(&format!("{:?}", chat.facts), path);
-            assert_contains(&entry_view::to_entry_view(&entry, None).asked_because, path);
+            assert_has(&format!("{:?}", chat.facts), &[path]);
+            assert_has(
+                &entry_view::to_entry_view(&entry, None).asked_because,
+                &[path],
+            );
             invoices.mesh.approve_first_entry().await;
             invoices.run_out_of_memory(10).await;
             assert_eq!(invoices.memory_limits(), ["64Mi", "384Mi"]);
@@ -107,11 +110,11 @@ async fn late_approval_runs_once_telemetry_catches_up() {
         invoices.mesh.advance_without_telemetry(180).await;
         assert_eq!(invoices.memory_limits(), ["64Mi", "256Mi"]);
         let (entry, reason) = (invoices.mesh.first_entry().await, "current telemetry");
-        assert_contains(&describe_approved(Some(&entry)).unwrap(), reason);
+        assert_has(&describe_approved(Some(&entry)).unwrap(), &[reason]);
         let chat = MessageContent::for_entry(MessageKind::Answered, &entry, invoices.mesh.now());
-        assert_contains(&format!("{:?}", chat.facts), reason);
+        assert_has(&format!("{:?}", chat.facts), &[reason]);
         let incident = invoices.mesh.incidents().await.remove(0);
-        assert_contains(&incident.decision.unwrap(), reason);
+        assert_has(&incident.decision.unwrap(), &[reason]);
 
         if is_agent_restarted {
             invoices.mesh.restart_agents("second");
@@ -155,8 +158,8 @@ async fn approver_learns_what_the_cluster_refuses_and_is_not_asked_again() {
     let reason = "LimitRange allows at most 300Mi";
     assert_action_not_applied(&invoices, reason).await;
     let incident = invoices.mesh.incidents().await.remove(0);
-    assert_contains(&incident.decision.unwrap(), reason);
-    assert_contains(&invoices.mesh.pages(), reason);
+    assert_has(&incident.decision.unwrap(), &[reason]);
+    assert_has(&invoices.mesh.pages(), &[reason]);
     assert_eq!(invoices.mesh.ledger().await.len(), 1);
 }
 
@@ -194,7 +197,7 @@ async fn command_line_waits_for_the_result_of_the_write() {
     entry.state = EntryState::Claimed;
     assert_eq!(describe_result(&entry), None);
     entry.state = EntryState::Indeterminate;
-    assert_contains(&describe_result(&entry).unwrap(), "picket resolve");
+    assert_has(&describe_result(&entry).unwrap(), &["picket resolve"]);
     entry.state = EntryState::Failed;
     let why = "the object changed".to_owned();
     entry.report = Some(Report::NoEffect { why });

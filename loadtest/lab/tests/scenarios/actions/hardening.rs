@@ -1,10 +1,10 @@
 //! Tests what becomes of an approved hardening whose pods crash two minutes after its good grade.
 
-use super::mesh::assert_contains;
 use super::workloads::{InvoicesFixture, kubernetes_object};
 use picket_core::coordination::{Command, LedgerEntry};
 use picket_core::ledger::EntryState;
 use picket_core::phase::Phase;
+use picket_test_kit::assert_has;
 use serde_json::{Value, json};
 
 fn invoices_key() -> Value {
@@ -122,8 +122,10 @@ async fn unexplained_harm_offers_the_undo_and_the_next_request_names_it() {
             .into_iter()
             .find(is_asked_again)
         {
-            assert_contains(&again.proposal.sentence, "was undone");
-            assert_contains(&again.proposal.sentence, graded.id.as_str());
+            assert_has(
+                &again.proposal.sentence,
+                &["was undone", graded.id.as_str()],
+            );
             return;
         }
     }

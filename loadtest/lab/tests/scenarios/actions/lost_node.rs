@@ -1,8 +1,9 @@
 //! Tests that the observer and the agents together page once for a node and all that it takes down.
 
-use super::mesh::{TestMesh, assert_contains};
+use super::mesh::TestMesh;
 use super::workloads::{kubernetes_object, otlp_attributes, owned_by};
 use picket_core::phase::Phase;
+use picket_test_kit::assert_has;
 use serde_json::{Value, json};
 
 const EARLIER: &str = "2026-12-01T08:00:00Z";
@@ -77,7 +78,7 @@ async fn a_lost_node_pages_once_however_many_workloads_are_down() {
         }
         let pages = mesh.pages();
         assert_eq!(pages.matches("Sev-").count(), 1, "{pages}");
-        assert_contains(&pages, "Sev-2 east/_/Node/worker");
+        assert_has(&pages, &["Sev-2 east/_/Node/worker"]);
         assert!(mesh.ledger().await.is_empty());
     }
 }

@@ -266,11 +266,6 @@ impl TestMesh {
     }
 }
 
-#[track_caller]
-pub fn assert_contains(text: &str, expected: &str) {
-    assert!(text.contains(expected), "`{expected}` is not in: {text}");
-}
-
 fn set_times(value: &mut Value, start: Timestamp, end: Timestamp) {
     for (field, at) in [("startTimeUnixNano", start), ("timeUnixNano", end)] {
         if let Some(time) = value.get_mut(field) {

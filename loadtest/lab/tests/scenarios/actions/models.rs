@@ -1,6 +1,5 @@
 //! Runs one fault without a model and with several bad ones, and compares what Picket does.
 
-use super::mesh::assert_contains;
 use super::workloads::InvoicesFixture;
 use picket::roles::store::StoreLine;
 use picket_core::action::Digest;
@@ -13,6 +12,7 @@ use picket_core::phase::Phase;
 use picket_core::ports::ModelClient;
 use picket_core::time::Timestamp;
 use picket_store::{StoreRequest, StoreResponse};
+use picket_test_kit::assert_has;
 use serde_json::json;
 use std::cell::RefCell;
 
@@ -166,7 +166,7 @@ async fn a_repair_waits_at_most_45_seconds_and_only_a_warning_stops_it() {
         offer.proposal.approval_reasons,
         [ApprovalReason::ModelWarns]
     );
-    assert_contains(&warned.pages, "billing");
+    assert_has(&warned.pages, &["billing"]);
 }
 
 #[tokio::test(start_paused = true)]
@@ -187,6 +187,6 @@ async fn planted_secrets_reach_no_model() {
     invoices.mesh.add_model(Model::Obeys);
     invoices.run_out_of_memory(120).await;
     let request = REQUEST.take();
-    assert_contains(&request, "DATABASE");
+    assert_has(&request, &["DATABASE"]);
     assert!(!request.contains("hunter22"), "{request}");
 }

@@ -1,12 +1,13 @@
 //! Replays problems that users reported for other systems.
 
-use super::mesh::{TestMesh, assert_contains};
+use super::mesh::TestMesh;
 use picket_core::action::{Action, Remediation};
 use picket_core::ids::ServiceId;
 use picket_core::ledger::EntryState;
 use picket_core::phase::Phase;
 use picket_core::ports::{PortError, RemediationExecutor as _};
 use picket_core::proposal::Work;
+use picket_test_kit::assert_has;
 use serde_json::{Deserializer, Value, json};
 
 const JAVA_HEAP_CASE: &str = "10-java-heap-cut-below-its-maximum";
@@ -76,14 +77,14 @@ async fn rightsizing_leaves_room_for_the_java_heap_and_yields_to_an_incident() {
     mesh.send_telemetry_for(&request, 15).await;
     let entry = mesh.first_entry().await;
     assert_eq!(entry.state, EntryState::Cancelled);
-    assert_contains(&entry.why_not_done().unwrap(), "open incident");
+    assert_has(&entry.why_not_done().unwrap(), &["open incident"]);
     assert_eq!(mesh.read_object(&deployment)["spec"], deployment["spec"]);
 }
 
 #[tokio::test]
 async fn limit_of_half_a_byte_is_reported_as_a_typo() {
     let (mesh, _) = replay_oom_kills("12-limit-of-half-a-byte", Phase::Autonomous).await;
-    assert_contains(&mesh.diagnosis().await.sentence, "typo: 500M or 500Mi");
+    assert_has(&mesh.diagnosis().await.sentence, &["typo: 500M or 500Mi"]);
     assert_eq!(mesh.ledger().await, []);
 
     let action = Action {
@@ -97,7 +98,7 @@ async fn limit_of_half_a_byte_is_reported_as_a_typo() {
     let Err(PortError::Refused { why, .. }) = answer else {
         panic!("{answer:?}");
     };
-    assert_contains(&why, "0 bytes");
+    assert_has(&why, &["0 bytes"]);
 }
 
 #[tokio::test]
@@ -105,8 +106,8 @@ async fn limit_that_a_webhook_rewrites_is_not_raised() {
     let (mesh, _) = replay_oom_kills("13-limit-rewritten-by-a-webhook", Phase::Autonomous).await;
     let diagnosis = mesh.diagnosis().await;
     let difference = "limit of 16 MiB but the workload specifies 256 MiB";
-    assert_contains(&diagnosis.sentence, difference);
-    assert_contains(&format!("{:?}", diagnosis.evidence), "15 of 16 MiB");
+    assert_has(&diagnosis.sentence, &[difference]);
+    assert_has(&format!("{:?}", diagnosis.evidence), &["15 of 16 MiB"]);
     assert_eq!(mesh.ledger().await, []);
 }
 
@@ -118,7 +119,10 @@ async fn refusal_names_the_autoscaler_that_manages_the_memory_limit() {
     mesh.advance_without_telemetry(10).await;
     let entry = mesh.first_entry().await;
     assert_eq!(entry.state, EntryState::Cancelled);
-    assert_contains(&entry.why_not_done().unwrap(), "VerticalPodAutoscaler web");
+    assert_has(
+        &entry.why_not_done().unwrap(),
+        &["VerticalPodAutoscaler web"],
+    );
     assert_eq!(mesh.read_object(&deployment)["spec"], deployment["spec"]);
 }
 
@@ -134,6 +138,5 @@ async fn rollout_whose_pods_never_start_gets_a_rollback_with_a_warning() {
     assert_eq!(proposal.cause.as_str(), "bad_deployment");
     let rollback = Remediation::Rollback { to_revision: 3 };
     assert_eq!(proposal.action.remediation, rollback);
-    assert_contains(&proposal.sentence, "revision 4");
-    assert_contains(&proposal.sentence, "all its pods at once");
+    assert_has(&proposal.sentence, &["revision 4", "all its pods at once"]);
 }

@@ -1,6 +1,6 @@
 //! Tests that actions reach the right workload and container, or say why they cannot.
 
-use super::mesh::{TestMesh, assert_contains};
+use super::mesh::TestMesh;
 use picket_core::action::{Action, Remediation};
 use picket_core::coordination::Command;
 use picket_core::ids::ServiceId;
@@ -8,6 +8,7 @@ use picket_core::ledger::EntryState;
 use picket_core::phase::Phase;
 use picket_core::ports::{PortError, RemediationExecutor as _};
 use picket_core::proposal::Work;
+use picket_test_kit::assert_has;
 use serde_json::{Value, json};
 
 pub fn kubernetes_object(api_version: &str, kind: &str, name: &str, spec: &Value) -> Value {
@@ -158,7 +159,7 @@ async fn request_says_that_recreate_stops_all_pods_of_a_stateful_set() {
     invoices.run_out_of_memory(40).await;
     let asked = invoices.mesh.first_entry().await;
     assert_eq!(asked.cost_pods, 3, "{asked:?}");
-    assert_contains(&asked.proposal.sentence, "stops all its pods at once");
+    assert_has(&asked.proposal.sentence, &["stops all its pods at once"]);
 }
 
 #[tokio::test]
@@ -192,7 +193,7 @@ async fn overwritten_action_frees_its_budget_at_once_and_closes_with_its_fault()
     invoices.run_out_of_memory(20).await;
     let entry = invoices.mesh.first_entry().await;
     assert!(!entry.holds_budget(), "{entry:?}");
-    assert_contains(entry.outcome.unwrap().why(), "billing overwrote");
+    assert_has(entry.outcome.unwrap().why(), &["billing overwrote"]);
 
     invoices.workload["status"]["observedGeneration"] = json!(100);
     invoices.mesh.set_status(&invoices.workload);
@@ -213,9 +214,7 @@ async fn proposal_warns_that_helm_would_revert_it() {
         InvoicesFixture::with_annotations("Deployment", Phase::Assist, annotations).await;
     invoices.run_out_of_memory(40).await;
     let sentence = invoices.mesh.first_entry().await.proposal.sentence;
-    for expected in ["Helm", "finance", "revert"] {
-        assert_contains(&sentence, expected);
-    }
+    assert_has(&sentence, &["Helm", "finance", "revert"]);
 }
 
 #[tokio::test]
@@ -224,9 +223,10 @@ async fn unmanaged_certificate_pages_with_its_expiry_and_workload() {
     let labels = [("tlscheck.x509.cn", "invoices-tls")];
     let time_left = invoices.otlp_gauge("tlscheck.time_left", 3 * 86_400, &labels);
     invoices.mesh.send_telemetry_for(&time_left, 90).await;
-    for expected in ["billing/invoices", "3 days", "must be renewed manually"] {
-        assert_contains(&invoices.mesh.pages(), expected);
-    }
+    assert_has(
+        &invoices.mesh.pages(),
+        &["billing/invoices", "3 days", "must be renewed manually"],
+    );
 }
 
 #[tokio::test]
@@ -270,7 +270,7 @@ async fn volume_grows_only_if_its_storage_class_allows_it() {
         match mesh.executor().prepare(&Work::Do { action }).await {
             Ok(_) if can_grow => {}
             Err(PortError::Refused { why, .. }) if !can_grow => {
-                assert_contains(&why, "must support resize");
+                assert_has(&why, &["must support resize"]);
             }
             answer => panic!("{name}: {answer:?}"),
         }

@@ -1,16 +1,12 @@
 //! Kills the actuator after each of its steps, one after the other, in a single run. Every action
 //! must take effect at most once, and every ledger entry must reach a final state.
 
-#[path = "../../../tests/mesh/run.rs"]
-#[expect(dead_code, reason = "the tests of the product use the rest")]
-mod run;
-
+use crate::run::DemoRun;
 use picket_core::coordination::LedgerEntry;
 use picket_core::ledger::EntryState;
 use picket_core::outcome::Report;
 use picket_core::ports::Coordinator as _;
 use picket_lab::failpoint::{FAILPOINT_STEPS, FAILPOINTS_ENV_VAR};
-use run::DemoRun;
 use std::collections::BTreeMap;
 use std::path::Path;
 
