@@ -36,7 +36,7 @@ fn cart_incident_ids(run: &Workstation, status: &str) -> Vec<String> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs nats-server, alertmanager"]
+#[ignore = "needs nats-server, alertmanager, --thorough"]
 async fn alert_incident_survives_restarts() {
     let run = Workstation::with_objects(Vec::new()).await;
     let mesh = run.up("").await.config.mesh;

@@ -2,6 +2,7 @@
 //!
 //! Set `PICKET_PICTURES` to a folder to keep the screenshots.
 
+use crate::mesh_run::FIRST_FAULT_AFTER_S;
 use crate::oidc::Provider;
 use crate::run::DemoRun;
 use crate::signed_in_run::{SignedInRun, signed_in_config};
@@ -45,6 +46,22 @@ async fn shows_incident_and_applies_stop() {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs nats-server, chromium, node"]
 async fn a_signed_in_user_oversees_a_repair_under_their_own_name() {
+    oversee_a_repair(FIRST_FAULT_AFTER_S).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs nats-server, chromium, node, --thorough"]
+async fn an_admin_sees_every_page_after_a_repair() {
+    let (run, _provider) = oversee_a_repair(120.0).await;
+    let cookie = run.add_local_user("ada", Role::Admin).await;
+    script("pages.mjs")
+        .args([run.url.as_str(), "mesh"])
+        .env("PICKET_COOKIE", cookie)
+        .succeeds();
+}
+
+/// Runs `journey.mjs` on a mesh whose fault begins after this time on its clock.
+async fn oversee_a_repair(fault_after_s: f64) -> (SignedInRun, Provider) {
     let mut config = signed_in_config();
     // The other tests have the dashboard at the root.
     let origin = config.sign_in.dashboard_url.clone();
@@ -53,7 +70,7 @@ async fn a_signed_in_user_oversees_a_repair_under_their_own_name() {
     config.sign_in.provider = provider.settings();
     let mut run = SignedInRun::start(config).await;
     run.grant("group:oncall", Role::Operator).await;
-    run.start_oom_fault(120.0).await;
+    run.start_oom_fault(fault_after_s).await;
     let entry = run.wait_for_approval_request().await.id.to_string();
 
     let arguments = [run.url.as_str(), "kim", entry.as_str()];
@@ -73,18 +90,12 @@ async fn a_signed_in_user_oversees_a_repair_under_their_own_name() {
         "stop",
     ];
     assert_eq!(steps, expected.map(|kind| (kind, "done")), "{activity:#?}");
-
-    // Only an admin with a session sees every page.
     run.url = origin;
-    let cookie = run.add_local_user("ada", Role::Admin).await;
-    script("pages.mjs")
-        .args([run.url.as_str(), "mesh"])
-        .env("PICKET_COOKIE", cookie)
-        .succeeds();
+    (run, provider)
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs nats-server, chromium, node"]
+#[ignore = "needs nats-server, chromium, node, --thorough"]
 async fn a_providers_session_expires_and_its_user_returns_to_their_draft() {
     let mut config = signed_in_config();
     config.sign_in.session_lifetime = Span::from_s(60);

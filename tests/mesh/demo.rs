@@ -16,7 +16,7 @@ const ATTEMPTS_MAX: usize = 2;
 const RECOVERY_TIME_TARGET_S: f64 = 120.0;
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs nats-server"]
+#[ignore = "needs nats-server, --thorough"]
 async fn repairs_a_fault_through_real_processes() {
     // The demo's usual speed leaves the facts of a cluster valid for only three real seconds, and
     // lets the simulated engineer repair the fault before a busy machine has started the agents.

@@ -10,6 +10,7 @@ use picket_nats::server::{self, NatsChild};
 use picket_test_kit::{Launcher, eventually, free_address};
 use reqwest::{Response, StatusCode};
 use serde_json::{Value, json};
+use std::sync::LazyLock;
 
 const STREAM_BYTES: usize = 16 << 20;
 /// These lines make one batch of 400 kB. The batches of a larger request would share one deadline,
@@ -84,14 +85,15 @@ pub fn random_line(bytes: usize) -> String {
     (0..bytes / 3).map(ideograph).collect()
 }
 
-/// Returns a request with random lines of 4 kB.
+/// Returns a request with up to [`LINES`] random lines of 4 kB. Drawing them takes long, so only the
+/// first is new.
 pub fn log_request(lines: usize) -> Value {
-    let record = |_| {
-        let line = random_line(4_000);
-        json!({"timeUnixNano": format!("{}000000", wall_clock().0), "body": {"stringValue": line}})
-    };
+    static DRAWN: LazyLock<[String; LINES]> = LazyLock::new(|| [4_000; LINES].map(random_line));
+    let now = format!("{}000000", wall_clock().0);
+    let record = |line: &String| json!({"timeUnixNano": now, "body": {"stringValue": line}});
     let service = json!({"key": "service.name", "value": {"stringValue": "web"}});
-    let records: Vec<_> = (0..lines).map(record).collect();
+    let mut records: Vec<_> = DRAWN[..lines].iter().map(record).collect();
+    records[0] = record(&random_line(4_000));
     json!({"resourceLogs": [{"resource": {"attributes": [service]}, "scopeLogs": [{"logRecords": records}]}]})
 }
 

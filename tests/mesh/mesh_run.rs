@@ -3,9 +3,11 @@
 use picket::process::local_mesh::wait_for_leader;
 use picket::setup::wiring::{CLOCK_VARIABLE, Wiring};
 use picket_adapters::clock::{RunClock, wall_clock};
+use picket_coordinator::pki;
 use picket_coordinator_client::CoordinatorClient;
+use picket_core::config::{Config, Span};
 use picket_core::coordination::LedgerEntry;
-use picket_core::ids::Principal;
+use picket_core::ids::{AgentKind, Principal};
 use picket_core::incident_record::IncidentRecord;
 use picket_core::ledger::EntryState;
 use picket_core::ports::Coordinator as _;
@@ -21,11 +23,28 @@ use serde_json::{Value, json};
 use std::ops::Deref;
 use std::process::Command;
 
+pub const CLUSTER: &str = "east";
 const SEED: u64 = 31;
 /// The highest clock speed at which the default timeouts still work.
 const CLOCK_SPEEDUP: f64 = 3.0;
 /// Time before the first fault, in seconds on the mesh's accelerated clock.
 pub const FIRST_FAULT_AFTER_S: f64 = 20.0;
+/// Every role spends time on each service. With fewer pods, a repair would exceed the limits.
+const OMITTED_SERVICES: &[&str] = &[
+    "warehouse",
+    "stock",
+    "reports",
+    "metrics-store",
+    "events",
+    "stream",
+    "batch-scorer",
+    "exporter",
+    "images",
+    "thumbnails",
+    "blob",
+    "avatars",
+    "legacy-feed",
+];
 
 pub struct MeshRun {
     launcher: Launcher,
@@ -62,7 +81,50 @@ pub fn mesh_on_free_ports(cluster: &str) -> Value {
     })
 }
 
+/// Returns a configuration with free ports and the simulated cluster [`CLUSTER`].
+pub fn demo_like_config() -> Config {
+    let mut config = Config {
+        mesh: serde_json::from_value(mesh_on_free_ports(CLUSTER)).unwrap(),
+        ..Config::default()
+    };
+    // As in the demo, an action is graded within a minute and the graph is current from the start.
+    config.safety.remediation.post_action_monitor_window = Span::from_s(60);
+    config.observability.dependency_graph_refresh_interval = Span::from_s(5);
+    config.timing.warmup = Span::from_s(20);
+    config.mesh.clusters[0].simulated = true;
+    config
+}
+
+/// Writes the configuration of a role that keeps its keys and data in `folder`.
+pub fn write_config(launcher: &Launcher, folder: &str, mut config: Config) {
+    let path = |name| launcher.path(folder).join(name).display().to_string();
+    config.mesh.pki_dir = path("pki");
+    config.mesh.data_dir = path("data");
+    let text = serde_saphyr::to_string(&config).unwrap();
+    launcher.write(&format!("{folder}/picket.yaml"), text);
+}
+
 impl MeshRun {
+    /// Like [`Self::start`], with certificates of the demonstration CA for every role.
+    pub async fn under_demo_ca(config: Config) -> Self {
+        let launcher = Launcher::default();
+        let mut principals = vec![
+            Principal::Node(1),
+            Principal::Observer(CLUSTER.into()),
+            Principal::Actuator(CLUSTER.into()),
+            Principal::Human("operator".into()),
+            Principal::Gateway,
+            Principal::Dashboard,
+            Principal::SignIn,
+            Principal::Notifier,
+            Principal::Recorder,
+        ];
+        principals.extend(AgentKind::ALL.map(Principal::Agent));
+        pki::init_demo(&launcher.path("pki"), &principals, &[]).unwrap();
+        write_config(&launcher, ".", config);
+        Self::start(launcher).await
+    }
+
     /// Starts the bus, the coordinator and the gateway. The folder must have the configuration and
     /// the certificates.
     pub async fn start(launcher: Launcher) -> Self {
@@ -91,6 +153,12 @@ impl MeshRun {
     pub fn start_role(&self, line: &str) {
         let name = line.split(' ').next().unwrap();
         self.start_on_clock(name, &mut self.picket(line));
+    }
+
+    /// Kills a role that has no options, and starts it again.
+    pub fn restart_role(&self, role: &str) {
+        self.kill(role);
+        self.start_role(role);
     }
 
     pub fn start_on_clock(&self, name: &str, command: &mut Command) {
@@ -123,6 +191,8 @@ impl MeshRun {
                 // Little telemetry, so that a busy machine keeps up with the fast clock.
                 metric_interval_s: 15,
                 traces_per_interval: 2,
+                omitted_services: OMITTED_SERVICES,
+                visitor_service: true,
                 ..SimParameters::default()
             },
         });

@@ -1,8 +1,9 @@
 //! Tests that one of several notifiers sends, that another takes over, and that pages go out while
 //! the coordinator is down.
 
+use crate::mesh_run::CLUSTER;
 use crate::scripted::ScriptedServers;
-use crate::signed_in_run::{CLUSTER, SignedInRun, signed_in_config};
+use crate::signed_in_run::{SignedInRun, signed_in_config};
 use picket_core::ids::ServiceId;
 use picket_core::pages::ProblemPage;
 use picket_core::severity::Severity;

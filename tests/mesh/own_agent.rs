@@ -1,8 +1,7 @@
 //! Tests the example agent, a program of its own, in a running mesh.
 
 use crate::json::text;
-use crate::run::DemoRun;
-use picket::setup::wiring::CLOCK_VARIABLE;
+use crate::mesh_run::{MeshRun, demo_like_config};
 use picket_core::action::Remediation;
 use picket_core::coordination::{Answer, Command as Request, Decision, LedgerEntry};
 use picket_core::ids::{AgentKind, Principal};
@@ -38,18 +37,19 @@ async fn example_agent_is_governed_like_a_built_in_one() {
         Some(_) => build_outside(),
         None => program_path("picket-agent-example"),
     };
-    let run = DemoRun::start("--unattended --scenario quiet --seed 5").await;
+    let run = MeshRun::under_demo_ca(demo_like_config()).await;
+    // The test ends before this fault.
+    run.start_cluster(800.0).await;
     run.write("agent.json", command(program, "manifest").succeeds());
-    run.picket("pki issue run/pki agent:example").succeeds();
+    run.picket("pki issue pki agent:example").succeeds();
     // A new group reaches the newest rule level a moment after its first election.
     let mut register = run.picket("agent register agent.json");
     register.eventually_succeeds();
-    let mut agent = run.command(program, "run --config run/picket.yaml");
-    agent.env(CLOCK_VARIABLE, run.read("run/clock"));
-    run.start("example", &mut agent);
+    let mut agent = run.command(program, "run --config picket.yaml");
+    run.start_on_clock("example", &mut agent);
 
     let own = async || {
-        let mut entries = run.entries().await;
+        let mut entries = run.operator.entries(100).await.unwrap_or_default();
         entries.retain(|entry| entry.proposal.agent == EXAMPLE);
         entries
     };

@@ -2,7 +2,8 @@
 //! same path with real pods and pages.
 
 use crate::json::items;
-use crate::signed_in_run::{CLUSTER, SignedInRun, signed_in_config};
+use crate::mesh_run::CLUSTER;
+use crate::signed_in_run::{SignedInRun, signed_in_config};
 use picket_core::anomaly::Symptom;
 use picket_core::pages::{Sign, Stake, Trouble};
 use picket_core::severity::Severity;

@@ -134,7 +134,7 @@ fn is_detected(records: &Value, service: &str, symptoms: &[&str]) -> bool {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs nats-server, prometheus"]
+#[ignore = "needs nats-server, prometheus, --thorough"]
 async fn detects_faults_through_discovered_prometheus() {
     let start = Timestamp(wall_clock().0 / 5_000 * 5_000);
     let past = start.plus_ms(-HISTORY_LENGTH_S * 1_000);

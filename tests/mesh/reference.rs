@@ -51,7 +51,7 @@ async fn start_with_oom_fault(reference: &str) -> ReferenceRun {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs nats-server, pgvector, redis"]
+#[ignore = "needs nats-server, pgvector, redis, --thorough"]
 async fn observe_phase_records_the_decision() {
     let run = start_with_oom_fault(REFERENCE_CONFIG).await;
     let shadowed = assert_decision_is_stored(&run).await;
@@ -143,8 +143,7 @@ fn with_assist_phase(config: &str) -> String {
 
 async fn dashboard_applies_new_phase(run: &ReferenceRun) {
     run.write("picket.yaml", with_assist_phase(&run.read("picket.yaml")));
-    run.kill("dashboard");
-    run.start_role("dashboard");
+    run.restart_role("dashboard");
     let has_cap = async || {
         let policy = run.operator.policy().await;
         policy.is_ok_and(|policy| policy.highest_phase(AgentKind::Sre) == Phase::Assist)

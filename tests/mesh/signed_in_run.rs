@@ -4,22 +4,21 @@
 //! their own files, as on a machine of their own.
 
 use crate::json::text;
-use crate::mesh_run::{MeshRun, mesh_on_free_ports};
+use crate::mesh_run::{MeshRun, demo_like_config, write_config};
 use crate::scripted::http;
 use picket_coordinator::pki;
 use picket_core::access::{AccessChange, Binding, Role};
-use picket_core::config::{Config, SeparableRole, Span};
+use picket_core::config::{Config, SeparableRole};
 use picket_core::coordination::{Answer, Command};
-use picket_core::ids::{AgentKind, Principal};
+use picket_core::ids::AgentKind;
 use picket_core::phase::Phase;
 use picket_core::ports::Coordinator as _;
 use picket_sign_in::api;
-use picket_test_kit::{Launcher, Run as _, free_address};
+use picket_test_kit::{Run as _, free_address};
 use reqwest::Method;
 use std::ops::Deref;
 use std::time::Duration;
 
-pub const CLUSTER: &str = "east";
 /// The password of every local user.
 pub const PASSWORD: &str = "long-enough-for-a-test";
 
@@ -40,51 +39,19 @@ impl Deref for SignedInRun {
 /// Returns the configuration for [`SignedInRun::start`], with free ports and local users.
 /// `sign_in.dashboard_url` is the dashboard's address.
 pub fn signed_in_config() -> Config {
-    let mut config = Config {
-        mesh: serde_json::from_value(mesh_on_free_ports(CLUSTER)).unwrap(),
-        ..Config::default()
-    };
-    // As in the demo, an action is graded within a minute and the graph is current from the start.
-    config.safety.remediation.post_action_monitor_window = Span::from_s(60);
-    config.observability.dependency_graph_refresh_interval = Span::from_s(5);
-    config.timing.warmup = Span::from_s(20);
+    let mut config = demo_like_config();
     config.mesh.separate_roles = vec![SeparableRole::Recorder];
-    config.mesh.clusters[0].simulated = true;
     config.sign_in.enabled = true;
     config.sign_in.address = free_address();
     config.sign_in.dashboard_url = format!("http://{}", config.mesh.dashboard_listen);
     config
 }
 
-/// Writes the configuration of a role that keeps its keys and data in `folder`.
-pub fn write_config(launcher: &Launcher, folder: &str, mut config: Config) {
-    let path = |name| launcher.path(folder).join(name).display().to_string();
-    config.mesh.pki_dir = path("pki");
-    config.mesh.data_dir = path("data");
-    let text = serde_saphyr::to_string(&config).unwrap();
-    launcher.write(&format!("{folder}/picket.yaml"), text);
-}
-
 impl SignedInRun {
     /// Starts the roles that need no cluster, except the agents and the notifier.
     pub async fn start(config: Config) -> Self {
-        let launcher = Launcher::default();
-        let mut principals = vec![
-            Principal::Node(1),
-            Principal::Observer(CLUSTER.into()),
-            Principal::Actuator(CLUSTER.into()),
-            Principal::Human("operator".into()),
-            Principal::Gateway,
-            Principal::Dashboard,
-            Principal::SignIn,
-            Principal::Notifier,
-            Principal::Recorder,
-        ];
-        principals.extend(AgentKind::ALL.map(Principal::Agent));
-        pki::init_demo(&launcher.path("pki"), &principals, &[]).unwrap();
         let url = config.sign_in.dashboard_url.clone();
-        write_config(&launcher, ".", config);
-        let mesh = MeshRun::start(launcher).await;
+        let mesh = MeshRun::under_demo_ca(config).await;
         let run = Self { mesh, url };
         for role in ["recorder", "sign-in", "dashboard"] {
             run.start_apart(role, role);

@@ -1,16 +1,15 @@
 //! Tests that a mesh fills its store and uses it again, on SQLite and on PostgreSQL.
 
 use crate::json::{item, items, text};
+use crate::mesh_run::{FIRST_FAULT_AFTER_S, MeshRun, demo_like_config};
 use crate::postgres::PostgresServer;
-use crate::run::DemoRun;
 use nix::sys::signal::Signal;
 use picket::commands::db::connect_and_query_store;
 use picket::roles::actuator::audit_log_file_name;
 use picket_core::audit::AuditEntry;
 use picket_core::ids::{AgentKind, ServiceId};
 use picket_core::incident_record::IncidentRecord;
-use picket_core::phase::Phase;
-use picket_core::ports::{AuditLog as _, Bus as _, Coordinator as _};
+use picket_core::ports::{AuditLog as _, Bus as _};
 use picket_sqlite::SqliteAuditLog;
 use picket_store::{Baselines, QUERY_SUBJECT, StoreRequest, StoreResponse};
 use picket_test_kit::{Launcher, Run as _, assert_has, assert_lacks};
@@ -20,7 +19,7 @@ const DAY_MS: i64 = 86_400_000;
 const FORGED_INCIDENT: &str = "inc-forged";
 
 /// Returns the list of actions that the store has, unless it is empty.
-fn shadowed_actions(run: &DemoRun) -> Option<Value> {
+fn shadowed_actions(run: &MeshRun) -> Option<Value> {
     let mut report = run.picket("shadow report --since 30d --json").try_json()?;
     report["acts"][0].is_object().then(|| report["acts"].take())
 }
@@ -28,7 +27,7 @@ fn shadowed_actions(run: &DemoRun) -> Option<Value> {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs nats-server"]
 async fn fills_and_uses_sqlite_store() {
-    fills_and_uses_the_store(&start_demo_in_observe_phase().await, "SQLite").await;
+    fills_and_uses_the_store(&start_in_observe_phase().await, "SQLite").await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -37,14 +36,14 @@ async fn fills_and_uses_postgresql_store() {
     let server = PostgresServer::with_pgvector();
     let address = server.create_database("mesh");
     server.run_sql("mesh", "CREATE EXTENSION vector; CREATE USER writer");
-    let run = start_demo_in_observe_phase().await;
-    // A demo always starts on SQLite, so migrate it to PostgreSQL as docs/guides/store.md describes.
+    let run = start_in_observe_phase().await;
+    // The mesh starts on SQLite, and moves to PostgreSQL as docs/guides/store.md describes.
     let has_baselines = async || stored_baselines(&run, None).await;
     run.until("baselines are stored", has_baselines).await;
     set_store_url(&run, &address);
     run.picket("db migrate --writer writer").succeeds();
     set_store_url(&run, &address.replace("picket@", "writer@"));
-    run.kill("dashboard");
+    run.restart_role("dashboard");
     let mut status = run.picket("db status");
     status.eventually_prints("searched with pgvector");
     run.picket("db copy").succeeds();
@@ -70,14 +69,14 @@ fn takes_the_shells_database_only_if_it_has_a_store() {
     }
 }
 
-fn set_store_url(run: &DemoRun, url: &str) {
+fn set_store_url(run: &MeshRun, url: &str) {
     let mut config: Value = serde_saphyr::from_str(&run.read(&run.config)).unwrap();
     config["store"]["url"] = url.into();
     run.write("new.yaml", format!("{config:#}"));
     std::fs::rename(run.path("new.yaml"), run.config_path()).unwrap();
 }
 
-async fn fills_and_uses_the_store(run: &DemoRun, database: &str) {
+async fn fills_and_uses_the_store(run: &MeshRun, database: &str) {
     let record = assert_reports_shadowed_actions(run, database).await;
     let (incident, service) = (record.incident.id.as_str(), &record.incident.service);
     let mut measures = run.picket(&format!("db measures {service}"));
@@ -90,22 +89,18 @@ async fn fills_and_uses_the_store(run: &DemoRun, database: &str) {
     assert_store_keeps_runbooks(run);
 }
 
-async fn start_demo_in_observe_phase() -> DemoRun {
-    let run = DemoRun::start("--unattended --scenario one-oom --seed 31").await;
-    let is_granted = async || {
-        let status = run.operator.status().await.ok()?;
-        (status.phases.get(&AgentKind::Sre)?.state.phase != Phase::Observe).then_some(())
-    };
-    run.until("the demo has granted a phase", is_granted).await;
-    let mut demote = run.picket("phase demote sre --why 'to see what it would do'");
-    demote.succeeds();
+async fn start_in_observe_phase() -> MeshRun {
+    let run = MeshRun::under_demo_ca(demo_like_config()).await;
+    run.start_role("dashboard");
+    run.start_role("agent");
     add_earlier_incidents(&run).await;
+    run.start_cluster(FIRST_FAULT_AFTER_S).await;
     run
 }
 
 /// Checks the reports on actions that were recorded but not executed in the Observe phase. Returns
 /// the incident of one such action.
-async fn assert_reports_shadowed_actions(run: &DemoRun, database: &str) -> IncidentRecord {
+async fn assert_reports_shadowed_actions(run: &MeshRun, database: &str) -> IncidentRecord {
     let actions = async || shadowed_actions(run);
     let before = run.until("the store has an action", &actions).await;
     assert_eq!(before[0]["agent"], "sre");
@@ -120,7 +115,7 @@ async fn assert_reports_shadowed_actions(run: &DemoRun, database: &str) -> Incid
     let incidents = run.picket("incident ls --since 1d --json").json();
     item(&incidents, "/incident/id", incident);
 
-    run.kill("dashboard");
+    run.restart_role("dashboard");
     let kept = run.until("the dashboard is back", &actions).await;
     for action in items(&before) {
         item(&kept, "/id", text(&action["id"]));
@@ -134,7 +129,7 @@ async fn assert_reports_shadowed_actions(run: &DemoRun, database: &str) -> Incid
     serde_json::from_value(run.picket("incident show --json").arg(incident).json()).unwrap()
 }
 
-fn assert_shadow_report_includes_adjudication(run: &DemoRun, incident: &str) {
+fn assert_shadow_report_includes_adjudication(run: &MeshRun, incident: &str) {
     run.picket("shadow report").prints("precision: not known");
     let mut judge = run.picket("incident judge --correct");
     judge.arg(incident).succeeds();
@@ -142,7 +137,7 @@ fn assert_shadow_report_includes_adjudication(run: &DemoRun, incident: &str) {
         .eventually_prints("precision: 100 % (95 % interval: 21 to 100 %)");
 }
 
-async fn copies_audit_records(run: &DemoRun, record: &IncidentRecord) {
+async fn copies_audit_records(run: &MeshRun, record: &IncidentRecord) {
     // No action runs in Observe, so the test adds the record.
     let file = audit_log_file_name(record.incident.service.cluster.as_str());
     let folder = run.wiring.ensure_data_dir("audit").unwrap();
@@ -160,7 +155,7 @@ async fn copies_audit_records(run: &DemoRun, record: &IncidentRecord) {
 }
 
 /// Returns the stored baselines of this service, or of any.
-async fn stored_baselines(run: &DemoRun, service: Option<&ServiceId>) -> Option<Baselines> {
+async fn stored_baselines(run: &MeshRun, service: Option<&ServiceId>) -> Option<Baselines> {
     let (agent, mut after) = (AgentKind::FinOps, None);
     loop {
         let request = StoreRequest::Baselines { agent, after };
@@ -178,9 +173,8 @@ async fn stored_baselines(run: &DemoRun, service: Option<&ServiceId>) -> Option<
 
 /// Publishes yesterday's incidents of the workload that is about to fail, one for each symptom that
 /// may come first.
-async fn add_earlier_incidents(run: &DemoRun) {
-    let bus = run.wiring.connect_bus().await.unwrap();
-    let unsigned = bus.clone().with_signer(None);
+async fn add_earlier_incidents(run: &MeshRun) {
+    let unsigned = run.bus.clone().with_signer(None);
     for symptom in ["oom_killed", "memory_high", "restarts"] {
         let sample = include_str!("../fixtures/stored/incident.json");
         let mut record: IncidentRecord = serde_json::from_str(sample).unwrap();
@@ -188,11 +182,11 @@ async fn add_earlier_incidents(run: &DemoRun) {
         incident.id = format!("inc-yesterday-{symptom}").into();
         incident.service.name = "recommendations".into();
         incident.fingerprint = format!("{}|{symptom}", incident.service);
-        let at = incident.onset.plus_ms(-DAY_MS);
+        let at = run.wiring.clock.now().plus_ms(-DAY_MS);
         [incident.onset, incident.opened_at, incident.updated_at] = [at; 3];
         let mut forged = record.clone();
         forged.incident.id = FORGED_INCIDENT.into();
-        for (bus, record) in [(&unsigned, forged), (&bus, record)] {
+        for (bus, record) in [(&unsigned, forged), (&run.bus, record)] {
             let topic = IncidentRecord::topic(&record.incident.id);
             bus.put(&topic, serde_json::to_vec(&record).unwrap())
                 .await
@@ -202,8 +196,8 @@ async fn add_earlier_incidents(run: &DemoRun) {
 }
 
 /// The store has the signed incidents by now, so it has also read the forged one before them.
-async fn assert_store_takes_no_unsigned_write(run: &DemoRun) {
-    let unsigned = run.wiring.connect_bus().await.unwrap().with_signer(None);
+async fn assert_store_takes_no_unsigned_write(run: &MeshRun) {
+    let unsigned = run.bus.clone().with_signer(None);
     let ask = async |request: StoreRequest| -> StoreResponse {
         let answer = unsigned.ask(QUERY_SUBJECT, serde_json::to_vec(&request).unwrap());
         serde_json::from_slice(&answer.await.unwrap()).unwrap()
@@ -227,7 +221,7 @@ async fn assert_store_takes_no_unsigned_write(run: &DemoRun) {
     );
 }
 
-fn finds_earlier_incidents(run: &DemoRun, incident: &str) {
+fn finds_earlier_incidents(run: &MeshRun, incident: &str) {
     let mut show = run.picket(&format!("incident show {incident}"));
     show.eventually_prints("seen before: once");
     show.arg("-v").prints("\ncause ");
@@ -237,15 +231,15 @@ fn finds_earlier_incidents(run: &DemoRun, incident: &str) {
 
 /// Stores a baseline value that telemetry cannot produce (99 idle days), and restarts the agents.
 /// If they save that value again, they have loaded it from the store.
-async fn restarted_agents_use_baselines(run: &DemoRun) {
-    run.signal("agents", Signal::SIGSTOP);
+async fn restarted_agents_use_baselines(run: &MeshRun) {
+    run.signal("agent", Signal::SIGSTOP);
     let mut stored = stored_baselines(run, None).await.unwrap();
-    stored.at = run.operator.status().await.unwrap().now;
+    stored.at = run.wiring.clock.now();
     stored.learned["idle"]["longest_pause_ms"] = (99 * DAY_MS).into();
     let (agent, services) = (AgentKind::FinOps, vec![stored.clone()]);
     let put = StoreRequest::PutBaselines { agent, services };
     connect_and_query_store(&run.wiring, &put).await.unwrap();
-    run.kill("agents");
+    run.restart_role("agent");
 
     let newer = async || {
         let saved = stored_baselines(run, Some(&stored.service)).await;
@@ -255,7 +249,7 @@ async fn restarted_agents_use_baselines(run: &DemoRun) {
     assert_eq!(saved.learned["idle"]["longest_pause_ms"], 99 * DAY_MS);
 }
 
-fn assert_store_keeps_runbooks(run: &DemoRun) {
+fn assert_store_keeps_runbooks(run: &MeshRun) {
     let advice = "If a container was OOMKilled, ask Ann, then increase the memory limit.";
     run.write("team/oom.md", format!("# Ask Ann first\n{advice}\n"));
     let added = run.picket("kb add team/oom.md").eventually_succeeds();

@@ -111,31 +111,11 @@ async fn assert_only_a_person_approves(run: &SignedInRun, token: &str, entry: &L
     assert_eq!(wait_for_suggestion(run, "user:kim").await.approved_by, None);
 }
 
-#[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs nats-server, python"]
-async fn an_assistant_suggests_and_only_people_approve() {
-    let run = SignedInRun::start(signed_in_config()).await;
-    allow_suggestions(&run).await;
-    run.start_oom_fault(FIRST_FAULT_AFTER_S).await;
-    let offer = run.wait_for_approval_request().await;
-    let (token, suggested) = suggest_as_assistant(&run, &offer).await;
-    assert_only_a_person_approves(&run, &token, &suggested).await;
-    let id = &suggested.id;
-    let answers = call_tools(&run, &token, &[("suggestion", json!({ "id": id }))]);
-    let sentence = suggested.work.action().sentence();
-    assert!(text(&answers, 0).contains(&sentence), "{answers:#}");
-}
-
-#[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs nats-server"]
-async fn one_model_warns_against_an_offer_and_suggests_another_action() {
-    let servers = ScriptedServers::start().await;
-    let run = SignedInRun::start(config_with_model(&servers)).await;
-    run.start_apart("notifier", "notifier");
-    allow_suggestions(&run).await;
-    run.start_oom_fault(FIRST_FAULT_AFTER_S).await;
-    let offer = run.wait_for_approval_request().await;
-    let own = wait_for_suggestion(&run, "agent:sre").await;
+async fn assert_the_model_warns_against(
+    offer: &LedgerEntry,
+    run: &SignedInRun,
+    servers: &ScriptedServers,
+) {
     let read_slack = async || {
         let slack = servers.slack_messages().await.join("\n");
         slack.contains("it will not help").then_some(slack)
@@ -154,11 +134,31 @@ async fn one_model_warns_against_an_offer_and_suggests_another_action() {
         let unseen = approve.current_dir(run.path(folder)).fails("not approved");
         assert_has(&unseen.stderr, &[warning]);
     }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs nats-server, python"]
+async fn a_model_and_an_assistant_suggest_and_only_people_approve() {
+    let servers = ScriptedServers::start().await;
+    let run = SignedInRun::start(config_with_model(&servers)).await;
+    run.start_apart("notifier", "notifier");
+    allow_suggestions(&run).await;
+    run.start_oom_fault(FIRST_FAULT_AFTER_S).await;
+    let offer = run.wait_for_approval_request().await;
+    let own = wait_for_suggestion(&run, "agent:sre").await;
+    assert_the_model_warns_against(&offer, &run, &servers).await;
+
+    let (token, suggested) = suggest_as_assistant(&run, &offer).await;
+    assert_only_a_person_approves(&run, &token, &suggested).await;
+    let call = ("suggestion", json!({ "id": suggested.id }));
+    let answers = call_tools(&run, &token, &[call]);
+    assert_has(text(&answers, 0), &[&suggested.work.action().sentence()]);
 
     run.picket(&format!("approve {} --json", own.id)).succeeds();
     let mut entries = run.operator.entries(50).await.unwrap().into_iter();
     let ended = entries.find(|entry| entry.id == offer.id).unwrap();
     assert_eq!(ended.state, EntryState::Cancelled);
     let records = run.operator.status().await.unwrap().suggestions.records;
-    assert_eq!((&*records[0].by.name, records[0].approved), ("gpt-4o", 1));
+    let of_model = records.iter().find(|record| &*record.by.name == "gpt-4o");
+    assert_eq!(of_model.unwrap().approved, 1);
 }

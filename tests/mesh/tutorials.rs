@@ -1,5 +1,6 @@
 //! Runs the commands of the tutorials. `tests/real_cluster/manual.py` runs those that need Helm.
 
+use crate::demo::assert_doctor_passes;
 use crate::run::DemoRun;
 use crate::up_run::Workstation;
 use picket_core::ledger::EntryState;
@@ -29,7 +30,7 @@ async fn look_at_a_cluster() {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs nats-server"]
 async fn try_the_demo() {
-    let run = DemoRun::start("--attended --scenario quiet --seed 5").await;
+    let run = DemoRun::start("--attended --scenario quiet --seed 5 --clusters 1").await;
     let waiting = async || {
         let mut entries = run.entries().await.into_iter();
         entries.find(|entry| {
@@ -39,9 +40,11 @@ async fn try_the_demo() {
     };
     let entry = run.until("a repair waits", waiting).await;
     run.picket("doctor").eventually_succeeds();
+    assert_doctor_passes(&run);
     for line in commands_of(include_str!("../../docs/tutorials/demo.md")) {
         let line = line.replace("INCIDENT", entry.proposal.incident.as_str());
         run.picket(&line.replace("ID", entry.id.as_str()))
             .succeeds();
     }
+    run.assert_nothing_is_violated().await;
 }

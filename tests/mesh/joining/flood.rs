@@ -32,7 +32,7 @@ fn crash_loop(began_s: i64) -> Value {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs nats-server"]
+#[ignore = "needs nats-server, --thorough"]
 async fn fault_is_found_with_logs_at_ten_times_the_quota() {
     let hub = TestHub::start();
     let east = hub.join("east").await;
