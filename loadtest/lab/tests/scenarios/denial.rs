@@ -22,7 +22,7 @@ fn is_denied(entry: &LedgerEntry) -> bool {
 
 /// Runs the whole pipeline with an operator who denies every action.
 #[tokio::test]
-#[ignore = "needs the model"]
+#[ignore = "needs the model, --thorough"]
 async fn denied_remedy_is_escalated_not_repeated() {
     let mut world = start(&RunSpec::new(Scenario::OneOom, 3, RUN_DURATION_S)).await;
     world.deny_everything().await.unwrap();

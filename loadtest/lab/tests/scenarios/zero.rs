@@ -16,14 +16,14 @@ const HALF_RUN_DURATION_S: i64 = 300;
 
 /// The service was scaled to zero by Picket as if it were idle, but other services call it.
 #[tokio::test]
-#[ignore = "needs the model"]
+#[ignore = "needs the model, --thorough"]
 async fn scales_up_from_zero_when_called() {
     let annotations = json!({ FENCING_TOKEN: "1", REPLICAS_BEFORE_ZERO: "3" });
     assert!(!was_asked(&scale_to_zero_and_recover(annotations).await));
 }
 
 #[tokio::test]
-#[ignore = "needs the model"]
+#[ignore = "needs the model, --thorough"]
 async fn asks_before_it_undoes_a_scale_to_zero_by_hand() {
     let annotations = json!({ FENCING_TOKEN: "1" });
     assert!(was_asked(&scale_to_zero_and_recover(annotations).await));

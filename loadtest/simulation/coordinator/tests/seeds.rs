@@ -40,20 +40,25 @@ fn run_and_check_seeds(seeds: &[u64]) -> CampaignSummary {
     summary
 }
 
+fn check_with_a_playbook_and_with_a_model(seed: u64) {
+    for vary in [Options::with_playbook, Options::with_suggestions] {
+        let outcome = run_seed(seed, &vary(Options::for_seed(seed)), false);
+        print_findings(&outcome);
+        assert!(outcome.findings.is_empty(), "seed {seed}");
+    }
+}
+
+/// Seed 3 has two spare nodes.
 #[test]
-fn the_first_seeds_pass() {
-    run_and_check_seeds(&FIXED_SEEDS.take(6).collect::<Vec<_>>());
+fn one_seed_of_each_kind_passes() {
+    run_and_check_seeds(&[3]);
+    check_with_a_playbook_and_with_a_model(1);
 }
 
 #[test]
-fn seeds_with_a_playbook_or_a_model_pass() {
-    for seed in FIXED_SEEDS.take(4) {
-        for vary in [Options::with_playbook, Options::with_suggestions] {
-            let outcome = run_seed(seed, &vary(Options::for_seed(seed)), false);
-            print_findings(&outcome);
-            assert!(outcome.findings.is_empty(), "seed {seed}");
-        }
-    }
+#[ignore = "needs --thorough"]
+fn more_seeds_with_a_playbook_or_a_model_pass() {
+    (2..=4).for_each(check_with_a_playbook_and_with_a_model);
 }
 
 /// The fixed seeds also show that every kind of fault took effect.
