@@ -4,6 +4,7 @@ use super::emitter::{DetectorFixture, ServiceBehaviour, USUAL};
 use picket_core::anomaly::{Anomaly, Symptom};
 use picket_core::severity::has_impact;
 use std::collections::BTreeMap;
+use std::ops::Range;
 
 fn count_user_facing_anomalies(anomalies: &[Anomaly]) -> usize {
     anomalies.iter().filter(|a| has_impact(a.symptom)).count()
@@ -26,6 +27,16 @@ fn count_anomalies_of_steady_service(
 
 #[test]
 fn steady_services_raise_no_user_facing_anomaly_for_hours() {
+    assert_steady_services_are_quiet(0..1);
+}
+
+#[test]
+#[ignore = "needs --thorough"]
+fn steady_services_are_quiet_with_other_seeds() {
+    assert_steady_services_are_quiet(1..3);
+}
+
+fn assert_steady_services_are_quiet(seeds: Range<u64>) {
     // Covers a busy, a small and a noisy service, with lognormal latencies, Poisson arrivals and
     // failures, and Gaussian gauges.
     let shapes = [
@@ -40,7 +51,7 @@ fn steady_services_raise_no_user_facing_anomaly_for_hours() {
             .with_error_logs(4.0),
     ];
     for (i, shape) in shapes.into_iter().enumerate() {
-        for seed in 0..3 {
+        for seed in seeds.clone() {
             let raised = count_anomalies_of_steady_service(100 * i as u64 + seed, shape, 2_000);
             let wrong: usize = raised
                 .iter()

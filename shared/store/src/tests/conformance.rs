@@ -35,6 +35,11 @@ pub async fn run_conformance_suite(fresh: impl AsyncFn(&str) -> String) {
     super::findings::run_findings_suite(&fresh("findings").await).await;
     super::paging::run_paging_suite(&fresh("paging").await).await;
     super::report::run_report_suite(&fresh("report").await).await;
+    run_document_suite(fresh).await;
+}
+
+/// Runs the tests of documents, whose table of embeddings is the only one that pgvector changes.
+pub async fn run_document_suite(fresh: impl AsyncFn(&str) -> String) {
     documents::documents_are_found_after_a_restart(&fresh("documents").await).await;
     documents::search_returns_most_similar_passages(&fresh("many").await).await;
 }
@@ -291,7 +296,7 @@ async fn old_records_are_pruned(place: &str) {
     assert_eq!((after.incidents.records, after.incidents.oldest), (0, None));
 }
 
-async fn migrates_up_and_down(place: &str) {
+pub async fn migrates_up_and_down(place: &str) {
     let migrate = async |version| open_store(place).migrate(version).await;
     assert_eq!(migrate(0).await.unwrap(), NEWEST_SCHEMA_VERSION);
     for version in (0..=NEWEST_SCHEMA_VERSION).chain((0..NEWEST_SCHEMA_VERSION).rev()) {

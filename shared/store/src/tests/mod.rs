@@ -100,22 +100,28 @@ async fn postgresql_conforms() {
     conformance::run_conformance_suite(async |name| server.create_database(name)).await;
 }
 
+async fn database_with_pgvector(server: &PostgresServer, name: &str) -> String {
+    let address = server.create_database(name);
+    let settings = PostgresSettings::new(&address, None, None).unwrap();
+    let clock = Arc::new(|| Timestamp(records::FIRST_RECORD_MS));
+    let store = PostgresStore::new(settings.with_pgvector_creation(), clock);
+    assert!(store.status().await.unwrap().pgvector);
+    address
+}
+
 #[tokio::test]
 #[ignore = "needs pgvector"]
+async fn postgresql_with_pgvector_finds_documents_and_migrates() {
+    let server = PostgresServer::with_pgvector();
+    conformance::run_document_suite(async |name| database_with_pgvector(&server, name).await).await;
+    conformance::migrates_up_and_down(&server.address("documents")).await;
+}
+
+#[tokio::test]
+#[ignore = "needs pgvector, --thorough"]
 async fn postgresql_with_pgvector_conforms() {
     let server = PostgresServer::with_pgvector();
-    let fresh = async |name: &str| {
-        let address = server.create_database(name);
-        let settings = PostgresSettings::new(&address, None, None)
-            .unwrap()
-            .with_pgvector_creation();
-        let status = PostgresStore::new(settings, Arc::new(|| Timestamp(records::FIRST_RECORD_MS)))
-            .status()
-            .await
-            .unwrap();
-        assert!(status.pgvector);
-        address
-    };
+    let fresh = async |name: &str| database_with_pgvector(&server, name).await;
     conformance::run_conformance_suite(fresh).await;
 }
 
