@@ -102,7 +102,7 @@ async fn scaling_passes_conformance_suite() {
 }
 
 #[tokio::test]
-#[ignore = "needs git, linux"]
+#[ignore = "needs git, linux, --thorough"]
 async fn memory_limit_change_passes_conformance_suite() {
     run_conformance_suite(memory_limit("cart", 1024)).await;
 }
@@ -119,13 +119,13 @@ async fn resource_change_passes_conformance_suite() {
 }
 
 #[tokio::test]
-#[ignore = "needs git, linux"]
+#[ignore = "needs git, linux, --thorough"]
 async fn request_change_passes_conformance_suite() {
     run_conformance_suite(cpu_request("cart", 250, 125)).await;
 }
 
 #[tokio::test]
-#[ignore = "needs git, linux"]
+#[ignore = "needs git, linux, --thorough"]
 async fn hardening_passes_conformance_suite() {
     let changes = vec![HardeningChange::NoTokenMount];
     run_conformance_suite(Remediation::Harden { changes }).await;

@@ -25,12 +25,12 @@ use picket_loadtest::cluster::dependence::ClusterDependency;
 use picket_loadtest::emitters::MonitoringSetup;
 use picket_loadtest::kubernetes_api::{ApiTokens, router, router_with_admin};
 use picket_loadtest::parameters::SimParameters;
-use picket_loadtest::store::{ObjectKey, StoreError};
+use picket_loadtest::store::{ObjectKey, ObjectStore, StoreError};
 use picket_test_kit::eventually;
 use serde_json::{Value, json};
 use std::assert_matches;
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, LazyLock, Mutex};
 use std::time::{Duration, SystemTime};
 
 const START_TIME: Timestamp = Timestamp(1_700_000_000_000);
@@ -128,17 +128,18 @@ impl SimulatedServer {
     /// Creates a cluster without the simulated services, so that it contains only the suite's
     /// objects.
     pub fn empty() -> Self {
-        let made = Self::new();
-        {
-            let store = &mut made.cluster.lock().unwrap().store;
-            for kind in Kind::ALL {
-                for object in store.list(&kind.api_version(), kind.as_str(), None) {
-                    store
-                        .delete(&ObjectKey::from_object(&object).unwrap(), None)
-                        .unwrap();
-                }
-            }
-        }
+        // The suite creates hundreds of clusters, and starting the services' pods is slow.
+        static SERVICES: LazyLock<Vec<&str>> = LazyLock::new(|| {
+            picket_loadtest::topology::services()
+                .iter()
+                .map(|spec| spec.name)
+                .collect()
+        });
+        let made = Self::with_parameters(SimParameters {
+            omitted_services: &SERVICES,
+            ..SimParameters::default()
+        });
+        made.cluster.lock().unwrap().store = ObjectStore::new(1, START_TIME);
         made
     }
 
