@@ -1,5 +1,5 @@
-//! Sends ten thousand fuzzed inputs to real coordinator processes: as raw TCP data, and inside TLS
-//! sessions with the certificates of clients and of a node.
+//! Sends fuzzed inputs to real coordinator processes: as raw TCP data, and inside TLS sessions
+//! with the certificates of clients and of a node.
 
 use picket_coordinator::raft::machine::ReplicatedStateMachine;
 use picket_coordinator::raft::wire::ALPN;
@@ -22,8 +22,6 @@ use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
 
-/// Total number of inputs.
-const INPUT_COUNT: u64 = 10_000;
 /// Number of concurrent callers.
 const CONCURRENT_CALLERS: u64 = 32;
 /// Number of additional connections that send nothing.
@@ -126,12 +124,11 @@ fn command_frame(mutator: &mut Mutator, sample: &SampleRequest) -> Vec<u8> {
 
 /// Builds input from a node of the group, with an old term: a valid greeting, then mutated
 /// messages.
-fn node_input(mutator: &mut Mutator, settings: &str, to: u64) -> Vec<u8> {
-    let known = fuzz::sample_messages(SENDER_NODE_ID, 0);
+fn node_input(mutator: &mut Mutator, known: &[Message], settings: &str, to: u64) -> Vec<u8> {
     let mut bytes = fuzz::greeting_frame(SENDER_NODE_ID, to, settings);
     for call in 1..mutator.rng.random_range(2..8) {
-        let Message { kind, body } = mutator.pick(&known).clone();
-        let other = mutator.pick(&known).body.clone();
+        let Message { kind, body } = mutator.pick(known).clone();
+        let other = mutator.pick(known).body.clone();
         let body = if mutator.rng.random_bool(0.2) {
             mutator.random_bytes()
         } else {
@@ -176,6 +173,7 @@ struct Fuzzer {
     address: String,
     callers: Vec<Arc<rustls::ClientConfig>>,
     corpus: Vec<SampleRequest>,
+    messages: Vec<Message>,
     node: u64,
     as_node: Arc<rustls::ClientConfig>,
     settings: String,
@@ -198,6 +196,7 @@ impl Fuzzer {
             address: group.address(node).to_owned(),
             callers,
             corpus: fuzz::sample_requests(),
+            messages: fuzz::sample_messages(SENDER_NODE_ID, 0),
             node,
             as_node: config(&Principal::Node(SENDER_NODE_ID), &[ALPN]),
             settings: settings_digest(),
@@ -254,7 +253,7 @@ impl Fuzzer {
         };
         for _ in 0..mutator.rng.random_range(1..3) {
             let bytes = match () {
-                () if is_node => node_input(mutator, &self.settings, self.node),
+                () if is_node => node_input(mutator, &self.messages, &self.settings, self.node),
                 () if speaks_frames => {
                     let sample = mutator.pick(&self.corpus).clone();
                     command_frame(mutator, &sample)
@@ -297,6 +296,18 @@ fn resident_mb_per_node(group: &NodeGroup) -> Vec<u64> {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[cfg_attr(not(target_os = "linux"), ignore = "needs linux")]
 async fn nodes_keep_serving_while_sockets_are_fuzzed() {
+    fuzz_sockets(768).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs linux, --thorough"]
+async fn nodes_keep_serving_through_ten_thousand_inputs() {
+    let served = fuzz_sockets(fuzz::input_count(10_000)).await;
+    assert!(served > 20 || !picket_test_kit::checks_speed(), "{served}");
+}
+
+/// Sends this many inputs. Returns how many valid requests were served meanwhile.
+async fn fuzz_sockets(count: u64) -> u64 {
     let identities = [
         Principal::Human("stranger".into()),
         Principal::Node(SENDER_NODE_ID),
@@ -306,7 +317,6 @@ async fn nodes_keep_serving_while_sockets_are_fuzzed() {
     let mut group = NodeGroup::start(program, &callers, None).unwrap();
     wait_until_serving(&group).await.unwrap();
     let seeds = fuzz::seeds();
-    let count = fuzz::input_count(INPUT_COUNT);
     println!("seeds {seeds:?}, {count} inputs");
     let per_caller = count / seeds.len() as u64 / CONCURRENT_CALLERS;
     let fuzzers: Vec<_> = [1, 3]
@@ -358,15 +368,11 @@ async fn nodes_keep_serving_while_sockets_are_fuzzed() {
         "{served} valid calls served meanwhile, the longest took {:.1} s",
         longest.as_secs_f64()
     );
-    let least = if picket_test_kit::checks_speed() {
-        20
-    } else {
-        0
-    };
-    assert!(served > least, "{served}");
+    assert!(served > 0);
     drop(silent);
     wait_until_serving(&group).await.unwrap();
     group.heal_all_faults().unwrap();
     assert_eq!(group.unexpected_exits, Vec::<String>::new());
     assert_eq!(group.panics(), Vec::<String>::new());
+    served
 }
