@@ -161,15 +161,17 @@ fn world_with_fleet(fleet: &[PodCounts], thousandths: u32) -> World {
     w
 }
 
-proptest! {
-    #![proptest_config(ProptestConfig { cases: 256, failure_persistence: None, ..ProptestConfig::default() })]
-
-    #[test]
-    fn no_sequence_of_proposals_exceeds_the_budget(
+fn search_for_exceeded_budget(cases: u32) {
+    let config = ProptestConfig {
+        cases,
+        failure_persistence: None,
+        ..ProptestConfig::default()
+    };
+    proptest!(config, |(
         thousandths in 0u32..=250,
         fleet in prop::collection::vec(arbitrary_pod_counts(), 1..60),
         plans in prop::collection::vec(arbitrary_action(), 1..80),
-    ) {
+    )| {
         let mut w = world_with_fleet(&fleet, thousandths);
         let mut account = ExpectedBudget { fleet: fleet.clone(), thousandths, proposed: BTreeMap::new(), open: Vec::new() };
         for plan in plans {
@@ -194,7 +196,18 @@ proptest! {
                 account.check_new_permits(&w);
             }
         }
-    }
+    });
+}
+
+#[test]
+fn no_sequence_of_proposals_exceeds_the_budget() {
+    search_for_exceeded_budget(48);
+}
+
+#[test]
+#[ignore = "needs --thorough"]
+fn no_sequence_of_proposals_exceeds_the_budget_in_many_cases() {
+    search_for_exceeded_budget(256);
 }
 
 #[test]

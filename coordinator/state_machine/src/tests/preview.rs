@@ -194,17 +194,19 @@ fn run(
     )
 }
 
-proptest! {
-    #![proptest_config(ProptestConfig { failure_persistence: None, ..ProptestConfig::default() })]
-
-    #[test]
-    fn preview_agrees_with_the_coordinator(
+fn compare_previews(cases: u32) {
+    let config = ProptestConfig {
+        cases,
+        failure_persistence: None,
+        ..ProptestConfig::default()
+    };
+    proptest!(config, |(
         recorded in any_policy("shop"),
         in_force in any_policy("shop"),
         draft in any_policy("pay"),
         phase in select(vec![Phase::Observe, Phase::Assist, Phase::Autonomous]),
         steps in vec(any_step(), 1..25),
-    ) {
+    )| {
         let (_, ledger) = run(&recorded, phase, &steps);
         let as_if = if phase == Phase::Observe { Phase::Autonomous } else { phase };
         let (before, after) = (run(&in_force, as_if, &steps).0, run(&draft, as_if, &steps).0);
@@ -217,7 +219,18 @@ proptest! {
         prop_assert_eq!(found.replayed, steps.len());
         let changes: Vec<_> = found.changes.into_iter().map(|c| (c.entry, c.before, c.after)).collect();
         prop_assert_eq!(changes, expected);
-    }
+    });
+}
+
+#[test]
+fn preview_agrees_with_the_coordinator() {
+    compare_previews(32);
+}
+
+#[test]
+#[ignore = "needs --thorough"]
+fn preview_agrees_with_the_coordinator_in_many_cases() {
+    compare_previews(256);
 }
 
 #[test]

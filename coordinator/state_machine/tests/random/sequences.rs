@@ -16,28 +16,41 @@ use picket_core::scope::Scope;
 use proptest::prelude::*;
 
 /// With `PROPTEST_CASES`, the sequences are new in each run.
-fn search_config() -> ProptestConfig {
+fn search_config(cases: u32) -> ProptestConfig {
     let mut config = ProptestConfig {
         failure_persistence: None,
         ..ProptestConfig::default()
     };
     if std::env::var_os("PROPTEST_CASES").is_none() {
-        (config.cases, config.rng_seed) = (192, proptest::test_runner::RngSeed::Fixed(1));
+        (config.cases, config.rng_seed) = (cases, proptest::test_runner::RngSeed::Fixed(1));
     }
     config
 }
 
-proptest! {
-    #![proptest_config(search_config())]
-
-    #[test]
-    fn random_commands_preserve_invariants(acts in prop::collection::vec(arbitrary_move_with_roles(), 1..150), held in any::<bool>()) {
+fn search_for_violations(cases: u32) {
+    let config = search_config(cases);
+    proptest!(config, |(acts in prop::collection::vec(arbitrary_move_with_roles(), 1..150), held in any::<bool>())| {
         let mut watched = CheckedWorld::new(World::with_settings_and_phase(crate::Settings { lease_through_observing: held, ..demo_settings() }, Phase::Autonomous));
         for act in &insert_pauses_before_posting_facts(acts) {
             watched.step(act);
         }
         watched.step(&Move::Snapshot);
-    }
+    });
+}
+
+#[test]
+fn random_commands_preserve_invariants() {
+    search_for_violations(24);
+}
+
+#[test]
+#[ignore = "needs --thorough"]
+fn random_commands_preserve_invariants_in_many_cases() {
+    search_for_violations(192);
+}
+
+proptest! {
+    #![proptest_config(search_config(192))]
 
     /// Commands of every sender, at any time and in any state, cause no panic and give the same
     /// result on every node.

@@ -7,17 +7,19 @@ use crate::State;
 use picket_core::phase::Phase;
 use proptest::prelude::*;
 
-proptest! {
-    #![proptest_config(ProptestConfig { cases: 64, failure_persistence: None, ..ProptestConfig::default() })]
-
-    /// A state stays equal when it is written as JSON and read again. A replica that was loaded
-    /// from the snapshot then answers all later commands, including retries, like one that kept
-    /// running. `CheckedWorld` sends every command to both.
-    #[test]
-    fn replica_from_snapshot_gives_same_answers(
+/// A state stays equal when it is written as JSON and read again. A replica that was loaded
+/// from the snapshot then answers all later commands, including retries, like one that kept
+/// running. `CheckedWorld` sends every command to both.
+fn compare_replicas(cases: u32) {
+    let config = ProptestConfig {
+        cases,
+        failure_persistence: None,
+        ..ProptestConfig::default()
+    };
+    proptest!(config, |(
         before in prop::collection::vec(arbitrary_move_with_roles(), 1..60),
         after in prop::collection::vec(arbitrary_move_with_roles(), 1..60),
-    ) {
+    )| {
         let mut watched = CheckedWorld::new(World::with_settings_and_phase(demo_settings(), Phase::Autonomous));
         for act in &insert_pauses_before_posting_facts(before) {
             watched.step(act);
@@ -32,5 +34,16 @@ proptest! {
             watched.step(&Move::Retry { back: 0 });
         }
         prop_assert_eq!(&watched.w.twin, &watched.w.state);
-    }
+    });
+}
+
+#[test]
+fn replica_from_snapshot_gives_same_answers() {
+    compare_replicas(16);
+}
+
+#[test]
+#[ignore = "needs --thorough"]
+fn replica_from_snapshot_gives_same_answers_in_many_cases() {
+    compare_replicas(64);
 }
