@@ -61,28 +61,38 @@ fn is_promoted(
     false
 }
 
-fn promotion_rate(days: &DailyCorrelation, accuracy: f64, episodes: u32) -> f64 {
+fn promotion_rate(days: &DailyCorrelation, accuracy: f64, episodes: u32, runs: usize) -> f64 {
     let (rule, mut rng) = (GateRule::default(), ChaCha8Rng::seed_from_u64(SEED));
-    let promoted = (0..SIMULATION_RUNS)
+    let promoted = (0..runs)
         .filter(|_| is_promoted(days, accuracy, episodes, &rule, &mut rng))
         .count();
-    promoted as f64 / SIMULATION_RUNS as f64
+    promoted as f64 / runs as f64
 }
 
 #[test]
 fn agent_at_threshold_is_rarely_promoted() {
+    assert_rarely_promoted(SIMULATION_RUNS / 9, SAMPLING_ERROR * 3.0);
+}
+
+#[test]
+#[ignore = "needs --thorough"]
+fn agent_at_threshold_is_rarely_promoted_in_all_runs() {
+    assert_rarely_promoted(SIMULATION_RUNS, SAMPLING_ERROR);
+}
+
+fn assert_rarely_promoted(runs: usize, sampling_error: f64) {
     for (name, days) in [
         ("independent", DailyCorrelation::Independent),
         ("of one cause", DailyCorrelation::OfOneCause),
         ("mostly alike", DailyCorrelation::MostlyAlike),
     ] {
-        let promoted = promotion_rate(&days, GateRule::default().accuracy_threshold, 1500);
+        let promoted = promotion_rate(&days, GateRule::default().accuracy_threshold, 1500, runs);
         println!(
-            "{name}: promoted in {:.2} % of {SIMULATION_RUNS} runs of 1,500 episodes",
+            "{name}: promoted in {:.2} % of {runs} runs of 1,500 episodes",
             promoted * 100.0
         );
         assert!(
-            promoted <= ACCURACY_TEST_SIGNIFICANCE_LEVEL + SAMPLING_ERROR,
+            promoted <= ACCURACY_TEST_SIGNIFICANCE_LEVEL + sampling_error,
             "{name}: {promoted}"
         );
     }
@@ -90,7 +100,7 @@ fn agent_at_threshold_is_rarely_promoted() {
 
 #[test]
 fn a_good_agent_is_promoted_soon() {
-    let promoted = promotion_rate(&DailyCorrelation::Independent, 0.97, 250);
+    let promoted = promotion_rate(&DailyCorrelation::Independent, 0.97, 250, SIMULATION_RUNS);
     println!(
         "promoted within 250 episodes in {:.1} % of {SIMULATION_RUNS} runs",
         promoted * 100.0
