@@ -397,6 +397,7 @@ async fn lock_is_lost_when_server_stops<B: LockFixture>(fixture: &mut B) {
             Instant::now() < deadline,
             "an unanswered renewal MUST NOT extend the lock"
         );
+        tokio::time::sleep(POLL_INTERVAL).await;
     }
     assert!(lock.renew(&scope, "a", fixture.ttl_ms()).await.is_err());
     assert_eq!(
