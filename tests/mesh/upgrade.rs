@@ -1,12 +1,15 @@
 //! Tests that this version opens what released versions stored.
 
 use crate::json::{item, items, text};
-use picket::setup::wiring::Wiring;
+use picket::setup::wiring::{CLOCK_VARIABLE, Wiring};
+use picket_adapters::clock::RunClock;
 use picket_core::config::{Config, Span};
 use picket_core::ports::Bus as _;
+use picket_core::time::Timestamp;
 use picket_inventory::History;
 use picket_test_kit::{Launcher, Run as _, free_address};
 use serde_json::Value;
+use std::os::unix::fs::MetadataExt as _;
 use std::path::Path;
 
 /// Unpacks what a released version has stored, and moves its configuration to free ports.
@@ -177,20 +180,25 @@ fn gives_the_answers_of_the_seventh_format() {
     }
 }
 
+/// Asks a node whose clock shows the sample's time. At today's, the actions that nobody has judged
+/// count as wrong, which demotes an agent.
+fn phases_when_stored(mesh: &Launcher) -> Value {
+    let answer = mesh.path("answers/phase-show.json").metadata().unwrap();
+    let clock = RunClock::new(Timestamp(answer.mtime() * 1_000), 1.0);
+    let mut node = mesh.picket("coordinator --id 1");
+    mesh.start("then", node.env(CLOCK_VARIABLE, clock.to_env_string()));
+    let phases = wait_for_json(mesh, "phase show --json");
+    mesh.kill("then");
+    phases
+}
+
 /// Returns the mesh, which still runs.
 fn assert_gives_stored_answers(version: &str) -> Launcher {
     let (mesh, mut config) = unpack(version);
     let answer = |name: &str| mesh.read(&format!("answers/{name}"));
     let json = |name: &str| serde_json::from_str::<Value>(&answer(name)).unwrap();
+    let phases = phases_when_stored(&mesh);
     start_bus_and_nodes(&mesh, &config);
-    // A running node soon demotes the agent of the third format, so this asks without a pause.
-    let began = std::time::Instant::now();
-    let phases = loop {
-        if let Some(phases) = mesh.picket("phase show --json").try_json() {
-            break phases;
-        }
-        assert!(began.elapsed().as_secs() < 60, "the node does not answer");
-    };
     for (agent, old) in json("phase-show.json").as_object().unwrap() {
         let (new, mut old) = (&phases[agent]["state"], old["state"].clone());
         // The coordinator's clock has moved on since the sample was taken.
