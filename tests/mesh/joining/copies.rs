@@ -2,8 +2,6 @@
 
 use super::{TestHub, error_logs, link, observer, send_logs_until};
 use crate::gateways::random_line;
-use picket::roles::hub::link::ClusterBus;
-use picket::roles::hub::link::wire::{self, Call, Pull, Reply};
 use picket::setup::wiring::Wiring;
 use picket_adapters::conformance::gauge_batch;
 use picket_core::action::Digest;
@@ -84,32 +82,4 @@ async fn observer_reads_from_the_hub_only_what_no_gateway_has() {
     let (batches, bytes) = pull().await;
     assert_eq!(batches, stored);
     assert!(bytes > RANDOM_BYTES, "{bytes}");
-}
-
-/// The first calls of a cluster that still runs 0.1.0.
-#[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs nats-server"]
-async fn hub_takes_and_returns_telemetry_as_json() {
-    let hub = TestHub::start();
-    let east = hub.join("east").await;
-    let ClusterBus::Link(link) = link(&east, &observer("east")).await else {
-        panic!("the cluster has no link");
-    };
-    let json = wire::to_json(&gauge_batch("east", 1));
-    let publish = Call::Publish {
-        batch: json.clone(),
-        dedupe: Digest::of(b"1"),
-    };
-    link.call(publish).await.unwrap();
-    let pull = Call::Pull(Pull {
-        durable: "observer".to_owned(),
-        filter: "telemetry.east.>".to_owned(),
-        done: None,
-        max: 10,
-        wait_ms: 2_000,
-    });
-    let Ok(Reply::Deliveries(batches)) = link.call(pull).await else {
-        panic!("the hub returns no JSON");
-    };
-    assert_eq!(batches[0].1, Ok(json));
 }

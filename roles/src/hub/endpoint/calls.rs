@@ -100,10 +100,7 @@ async fn answer_member(
     let receiving = async {
         let turn = member.calls.acquire().await;
         let call = read_call(body, CALL_BYTES_MAX).await;
-        if matches!(
-            call,
-            Ok(Call::Pull(_) | Call::PullBinary(..) | Call::Latest { .. })
-        ) {
+        if matches!(call, Ok(Call::PullBinary(..) | Call::Latest { .. })) {
             *read_turn = member.reads.clone().acquire_owned().await.ok();
         }
         (turn, call)

@@ -149,7 +149,7 @@ impl Endpoint {
             let answering = tokio::spawn(calls::answer(hub.clone(), caller.clone(), body));
             async move {
                 let reply = answering.await;
-                reply.map(|bytes| ([(wire::BINARY_HEADER, "1")], Body::from(bytes)).into_response())
+                reply.map(|bytes| Body::from(bytes).into_response())
             }
         });
         let mut builder = Builder::new(TokioExecutor::new()).http2_only();

@@ -71,13 +71,12 @@ fn full(cluster: &ClusterName, of: &str, retry_after_ms: u64) -> PortError {
 }
 
 /// Encodes the deliveries that fit into one reply.
-fn encode_some(
-    deliveries: Vec<Delivery>,
-    encode: impl Fn(&SignalBatch) -> Result<Vec<u8>, String>,
-) -> Vec<(u64, Result<Vec<u8>, String>)> {
+fn encode_some(deliveries: Vec<Delivery>) -> Vec<(u64, Result<Vec<u8>, String>)> {
     let (mut batches, mut bytes) = (Vec::new(), 0);
     for delivery in deliveries {
-        let encoded = delivery.batch().and_then(|batch| encode(&batch));
+        let encoded = delivery
+            .batch()
+            .and_then(|batch| picket_nats::write_binary(&batch));
         bytes += encoded.as_ref().map_or(0, Vec::len);
         batches.push((delivery.sequence, encoded));
         if bytes >= PULL_BYTES_MAX {
@@ -100,7 +99,7 @@ fn binary_reply(deliveries: Vec<Delivery>, omit: Omit) -> Reply {
             PulledBatch::Binary(binary)
         }
     };
-    let batches = encode_some(deliveries, picket_nats::write_binary).into_iter();
+    let batches = encode_some(deliveries).into_iter();
     let batches = batches.map(|(sequence, binary)| {
         (
             sequence,
@@ -130,10 +129,6 @@ impl Relay {
     /// Must run to its end: a pull that is dropped halfway loses batches.
     pub async fn answer(&self, who: &ClusterIdentity, call: Call) -> PortResult<Reply> {
         match call {
-            Call::Publish { batch, dedupe } => {
-                let batch: SignalBatch = parse(&batch)?;
-                self.publish(who, batch, &dedupe).await?;
-            }
             Call::PublishBinary { batch, dedupe } => {
                 let batch = picket_nats::read_binary(&batch);
                 let batch = batch.map_err(|why| PortError::refused("the hub", why))?;
@@ -147,14 +142,10 @@ impl Relay {
             }
             Call::StoreAudit { records } => self.store_audit(who, &records).await?,
             Call::Latest { prefix, since } => return self.latest(who, &prefix, since).await,
-            Call::Pull(pull) => {
-                let deliveries = self.pull(who, pull).await?;
-                let batches = encode_some(deliveries, |batch| Ok(wire::to_json(batch)));
-                return Ok(Reply::Deliveries(batches));
-            }
             Call::PullBinary(pull, omit) => {
                 return Ok(binary_reply(self.pull(who, pull).await?, omit));
             }
+            Call::Unused1 | Call::Unused2 => require(false, who, "use a call of an older release")?,
             Call::Certify(_) => require(false, who, "ask the bus for certificates")?,
         }
         Ok(Reply::Done)

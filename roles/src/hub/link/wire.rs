@@ -14,9 +14,6 @@ use std::io::{Read as _, Write as _};
 
 /// The protocol's name in the TLS handshake (ALPN). An incompatible version needs a new name.
 pub const ALPN: &[u8] = b"picket-link/1";
-/// Clusters of 0.1.0 use [`Call::Publish`] and [`Call::Pull`], which carry JSON, until a reply has
-/// this header.
-pub const BINARY_HEADER: &str = "picket-binary";
 /// Maximum size of a call, with or without compression. The bus decodes no larger batch.
 pub const CALL_BYTES_MAX: usize = 4 << 20;
 
@@ -73,8 +70,8 @@ pub enum PulledBatch {
 #[derive(Serialize, Deserialize)]
 pub enum Call {
     Certify(CertificateRequest),
-    Publish { batch: Vec<u8>, dedupe: Digest },
-    Pull(Pull),
+    Unused1,
+    Unused2,
     Put { topic: String, value: Vec<u8> },
     Latest { prefix: String, since: u64 },
     StoreAudit { records: Vec<u8> },
@@ -86,8 +83,7 @@ pub enum Call {
 pub enum Reply {
     Done,
     Certified(Certificates),
-    /// Each batch with its sequence number.
-    Deliveries(Vec<(u64, Result<Vec<u8>, String>)>),
+    Unused,
     Values(Vec<TopicValue>),
     Refused(String),
     Full {
@@ -134,19 +130,4 @@ pub fn decode<T: DeserializeOwned>(body: &[u8], bytes_max: usize) -> Result<T, S
     }
     postcard::from_bytes(&plain)
         .map_err(|error| format!("the message is unknown ({error}); upgrade the hub first"))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn pull_of_an_earlier_release_is_read() {
-        let call = postcard::from_bytes(b"\x02\x01d\x01f\x01\x07\x20\x00");
-        let Ok(Call::Pull(pull)) = call else {
-            panic!("it is no pull");
-        };
-        assert_eq!((&*pull.durable, &*pull.filter), ("d", "f"));
-        assert_eq!((pull.done, pull.max, pull.wait_ms), (Some(7), 32, 0));
-    }
 }
