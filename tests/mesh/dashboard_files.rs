@@ -113,7 +113,9 @@ fn assert_folder_has_no_secret_of_others(run: &SignedInRun, cookies: &[String]) 
     });
     assert!(keys.iter().any(|file| file.ends_with("human-operator.key")));
     secrets.extend(keys.iter().map(|key| std::fs::read_to_string(key).unwrap()));
-    for file in files_below(&run.path(DASHBOARD)) {
+    let files = files_below(&run.path(DASHBOARD));
+    assert!(files.iter().any(|file| file.ends_with("dashboard.key")));
+    for file in files {
         let text = String::from_utf8_lossy(&std::fs::read(&file).unwrap()).into_owned();
         let is_secret = secrets.iter().any(|secret| text.contains(secret.as_str()));
         assert!(!is_secret, "{} holds a secret", file.display());

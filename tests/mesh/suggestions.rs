@@ -162,3 +162,14 @@ async fn a_model_and_an_assistant_suggest_and_only_people_approve() {
     let of_model = records.iter().find(|record| &*record.by.name == "gpt-4o");
     assert_eq!(of_model.unwrap().approved, 1);
 }
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs nats-server, python, --thorough"]
+async fn an_assistant_suggests_without_a_model() {
+    let run = SignedInRun::start(signed_in_config()).await;
+    allow_suggestions(&run).await;
+    run.start_oom_fault(FIRST_FAULT_AFTER_S).await;
+    let offer = run.wait_for_approval_request().await;
+    let (token, suggested) = suggest_as_assistant(&run, &offer).await;
+    assert_only_a_person_approves(&run, &token, &suggested).await;
+}

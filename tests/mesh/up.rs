@@ -92,7 +92,8 @@ async fn up_shows_cluster_problems_on_a_dashboard_that_only_its_link_opens() {
         let log = run.read(&format!("{DATA_DIR}/logs/observer.log"));
         log.contains("roles::pager").then_some(log)
     };
-    let log = run.until("a person is paged", read_log).await;
+    let limit = std::time::Duration::from_secs(90);
+    let log = picket_test_kit::eventually_within(limit, "a person is paged", read_log).await;
     let pages: Vec<_> = log.lines().filter(|l| l.contains("roles::pager")).collect();
     assert_eq!(pages.len(), 1, "{pages:?}");
     assert_has(pages[0], &["Sev-1 lab/lab/cart"]);

@@ -144,6 +144,7 @@ fn gives_the_answers_of_the_second_format() {
 fn gives_the_answers_of_the_third_format() {
     let mesh = assert_gives_stored_answers("53310f7c");
     let stored = mesh.read("data/observer-sandbox/history.jsonl");
+    assert!(!stored.is_empty());
     let history = History::restore(stored.as_bytes(), Default::default()).unwrap();
     let mut saved = Vec::new();
     history.save(&mut saved).unwrap();
@@ -195,7 +196,7 @@ fn phases_when_stored(mesh: &Launcher) -> Value {
 /// Returns the mesh, which still runs.
 fn assert_gives_stored_answers(version: &str) -> Launcher {
     let (mesh, mut config) = unpack(version);
-    let answer = |name: &str| mesh.read(&format!("answers/{name}"));
+    let answer = |name: &str| std::fs::read_to_string(mesh.path("answers").join(name)).unwrap();
     let json = |name: &str| serde_json::from_str::<Value>(&answer(name)).unwrap();
     let phases = phases_when_stored(&mesh);
     start_bus_and_nodes(&mesh, &config);

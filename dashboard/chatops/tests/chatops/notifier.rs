@@ -233,6 +233,12 @@ impl Notifier {
         eventually("a step fails", async || self.next_step().await.err()).await
     }
 
+    /// The same, while the ledger stays idle.
+    pub async fn wait_for_unprompted_failure(&self) -> String {
+        let last = async || self.health.steps.lock().unwrap().last()?.clone().err();
+        eventually("a step fails", last).await
+    }
+
     pub fn blind_spots(&self) -> Vec<BlindSpot> {
         let spots = self.health.spots.lock().unwrap();
         spots.values().flatten().cloned().collect()

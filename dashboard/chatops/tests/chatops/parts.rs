@@ -68,8 +68,8 @@ async fn a_failing_model_causes_one_message_and_none_to_pagerduty() {
     let setup = setup_with_agent(PartHealth::Working).await;
     let Setup { mock, parts, .. } = &setup;
     let spot = BlindSpot::new(MODEL_FAILS, "The key is wrong.", "Renew it.");
-    parts.lock().unwrap()[0].blind_spots = vec![spot];
     let notifier = setup.start(&setup.all_channels()).await;
+    parts.lock().unwrap()[0].blind_spots = vec![spot];
     let sent = mock.nth_body(POSTS, 1).await;
     assert_says(&sent, &["The key is wrong. Renew it."]);
     mock.wait_for("/teams", 1).await;
@@ -88,7 +88,7 @@ async fn reports_channel_outage_as_own_failure() {
     let setup = setup_with_agent(PartHealth::Silent).await;
     setup.mock.set_down("/teams", true);
     let notifier = setup.start(&setup.all_channels()).await;
-    let error = notifier.wait_for_failure().await;
+    let error = notifier.wait_for_unprompted_failure().await;
     assert!(error.contains("Teams"), "{error}");
     notifier.stop().await;
 }

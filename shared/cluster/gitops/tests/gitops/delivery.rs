@@ -98,6 +98,9 @@ impl MockController {
     async fn wait_for(&self, is_wanted: impl Fn(&Request) -> bool) {
         let has_arrived = async || all_requests(&self.server).await.iter().any(&is_wanted);
         eventually("the request arrives", has_arrived).await;
+        for asked in all_requests(&self.server).await {
+            assert_eq!(asked.headers["authorization"], "Bearer t0ken", "{asked:?}");
+        }
     }
 }
 
