@@ -1,6 +1,5 @@
 //! The forced last round and the correction, over HTTP, on servers with rules of their own.
 
-use std::collections::BTreeMap;
 use super::*;
 use picket_test_kit::http::{HttpMock, response};
 use scripted::{CLAUDE_MODEL, GPT_MODEL, client_of, model_server, openai_response};
