@@ -138,7 +138,21 @@ async fn assert_the_model_warns_against(
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs nats-server, python"]
-async fn a_model_and_an_assistant_suggest_and_only_people_approve() {
+async fn an_assistant_suggests_and_only_people_approve() {
+    let run = SignedInRun::start(signed_in_config()).await;
+    allow_suggestions(&run).await;
+    run.start_oom_fault(FIRST_FAULT_AFTER_S).await;
+    let offer = run.wait_for_approval_request().await;
+    let (token, suggested) = suggest_as_assistant(&run, &offer).await;
+    assert_only_a_person_approves(&run, &token, &suggested).await;
+    let call = ("suggestion", json!({ "id": suggested.id }));
+    let answers = call_tools(&run, &token, &[call]);
+    assert_has(text(&answers, 0), &[&suggested.work.action().sentence()]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs nats-server"]
+async fn one_model_warns_against_an_offer_and_suggests_another_action() {
     let servers = ScriptedServers::start().await;
     let run = SignedInRun::start(config_with_model(&servers)).await;
     run.start_apart("notifier", "notifier");
@@ -148,12 +162,6 @@ async fn a_model_and_an_assistant_suggest_and_only_people_approve() {
     let own = wait_for_suggestion(&run, "agent:sre").await;
     assert_the_model_warns_against(&offer, &run, &servers).await;
 
-    let (token, suggested) = suggest_as_assistant(&run, &offer).await;
-    assert_only_a_person_approves(&run, &token, &suggested).await;
-    let call = ("suggestion", json!({ "id": suggested.id }));
-    let answers = call_tools(&run, &token, &[call]);
-    assert_has(text(&answers, 0), &[&suggested.work.action().sentence()]);
-
     run.picket(&format!("approve {} --json", own.id)).succeeds();
     let mut entries = run.operator.entries(50).await.unwrap().into_iter();
     let ended = entries.find(|entry| entry.id == offer.id).unwrap();
@@ -161,15 +169,4 @@ async fn a_model_and_an_assistant_suggest_and_only_people_approve() {
     let records = run.operator.status().await.unwrap().suggestions.records;
     let of_model = records.iter().find(|record| &*record.by.name == "gpt-4o");
     assert_eq!(of_model.unwrap().approved, 1);
-}
-
-#[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs nats-server, python, --thorough"]
-async fn an_assistant_suggests_without_a_model() {
-    let run = SignedInRun::start(signed_in_config()).await;
-    allow_suggestions(&run).await;
-    run.start_oom_fault(FIRST_FAULT_AFTER_S).await;
-    let offer = run.wait_for_approval_request().await;
-    let (token, suggested) = suggest_as_assistant(&run, &offer).await;
-    assert_only_a_person_approves(&run, &token, &suggested).await;
 }
