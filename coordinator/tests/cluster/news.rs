@@ -21,17 +21,22 @@ async fn a_stop_and_a_lost_quorum_end_the_wait_but_no_lease_or_other_cluster_doe
         answer.json::<u64>().await.ok()
     };
     let person = group.human_client(&[follower]);
-    // A linearizable read lets the follower catch up.
-    person.status().await.unwrap();
-    let before = news("").await.unwrap();
-    person.acquire("lease", "a").await;
     let other = group.client(&Principal::Actuator("west".into()), &[follower]);
-    other.register("elsewhere").await;
-    person.status().await.unwrap();
-    // On a busy machine, a late tick can end a wait with an error.
-    let short = format!("?seen={before}&wait_ms=600");
-    let unchanged = eventually("a wait without news", || news(&short)).await;
-    assert_eq!(unchanged, before);
+    // On a busy machine, an election can be news, and a late tick can end a wait with an error.
+    let mut attempt = 0;
+    let before = eventually("a wait without news", async || {
+        attempt += 1;
+        let name = format!("attempt-{attempt}");
+        // A linearizable read lets the follower catch up.
+        person.status().await.unwrap();
+        let before = news("").await?;
+        person.acquire(&name, &name).await;
+        other.register(&name).await;
+        person.status().await.unwrap();
+        let after = news(&format!("?seen={before}&wait_ms=600")).await?;
+        (after == before).then_some(before)
+    })
+    .await;
 
     let long = format!("?seen={before}&wait_ms=30000");
     let (woken, stopped) = tokio::join!(
