@@ -41,6 +41,10 @@ pub struct Details {
     pub previous_revision: Option<i64>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub blamed_change: Option<Box<BlamedChange>>,
+    /// The other workloads that the blamed change has broken. Each has a suspect in the record, and
+    /// its team owns that part of the incident.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub same_change: Vec<BrokenWorkload>,
     pub obstacle: Option<Obstacle>,
     /// True if the workload's update strategy lets the action stop all pods at once.
     pub stops_all_pods: bool,
@@ -149,6 +153,15 @@ impl BlamedChange {
     pub fn is_of(&self, later: &Suspect) -> bool {
         (&self.object, self.at, &self.why) == (&later.change.object, later.change.at, &later.why)
     }
+}
+
+/// One of several workloads that a change has broken.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct BrokenWorkload {
+    pub workload: ServiceId,
+    /// Its repair, while that waits for approval.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub offer: Option<EntryId>,
 }
 
 /// What is known about a release.
