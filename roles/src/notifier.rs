@@ -49,6 +49,10 @@ async fn serve_role(wiring: &Wiring) -> anyhow::Result<()> {
             tracing::error!("{error:#}; what needs this secret is off until it can be read");
         }
     }
+    // DNS may be down by the time of the first page, or when this notifier takes over.
+    for url in settings.urls() {
+        picket_http::remember_host(&url);
+    }
     // Each installation has its own CA, which all its notifiers share and no renewal replaces.
     let ca = picket_coordinator::pki::cluster_id(&wiring.read_ca_pem()?)?;
     settings.installation = format!("{ca:.12}");

@@ -3,6 +3,7 @@
 /// The crates that an adapter for one external system may depend on.
 const ADAPTER_DEPENDENCIES: &[&str] = &[
     "picket-core",
+    "picket-dns",
     "picket-files",
     "picket-http",
     "picket-adapters",
@@ -105,7 +106,8 @@ pub const ALLOWED_DEPENDENCIES: &[(&str, &[&str])] = &[
     // Used by every crate that reads a token, a certificate or another file that people write.
     ("picket-files", &[]),
     ("picket-adapters", &["picket-core", "picket-files"]),
-    ("picket-http", &["picket-tls"]),
+    ("picket-dns", &[]),
+    ("picket-http", &["picket-dns", "picket-tls"]),
     ("picket-listener", &[]),
     ("picket-tls", &[]),
     ("picket-etcd", ADAPTER_DEPENDENCIES),
@@ -141,13 +143,23 @@ pub const ALLOWED_DEPENDENCIES: &[(&str, &[&str])] = &[
     ("picket-inventory", &["picket-core", "picket-knowledge"]),
     (
         "picket-kubernetes",
-        &["picket-core", "picket-inventory", "picket-files"],
+        &[
+            "picket-core",
+            "picket-dns",
+            "picket-inventory",
+            "picket-files",
+        ],
     ),
     ("picket-manifests", &["picket-inventory", "picket-files"]),
     ("picket-embedding", &["picket-core", "picket-files"]),
     (
         "picket-store",
-        &["picket-tls", "picket-core", "picket-knowledge"],
+        &[
+            "picket-tls",
+            "picket-core",
+            "picket-dns",
+            "picket-knowledge",
+        ],
     ),
     (
         "picket-investigation",
@@ -187,6 +199,7 @@ pub const ALLOWED_DEPENDENCIES: &[(&str, &[&str])] = &[
             "picket-state-machine",
             "picket-rules",
             "picket-coordinator-transport",
+            "picket-dns",
             "picket-files",
             "picket-listener",
         ],
@@ -205,7 +218,9 @@ pub const ALLOWED_DEPENDENCIES: &[(&str, &[&str])] = &[
             "picket-tls",
             "picket-core",
             "picket-coordinator-transport",
+            "picket-dns",
             "picket-files",
+            "picket-http",
         ],
     ),
     (
@@ -251,6 +266,7 @@ pub const ALLOWED_DEPENDENCIES: &[(&str, &[&str])] = &[
         "picket-sign-in",
         &[
             "picket-core",
+            "picket-dns",
             "picket-files",
             "picket-http",
             "picket-listener",

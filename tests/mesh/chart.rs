@@ -407,6 +407,31 @@ fn a_joined_cluster_links_to_the_hubs_dashboard() {
 
 #[test]
 #[ignore = "needs helm"]
+fn kubelet_gives_each_pod_an_address_for_every_host_of_the_release() {
+    let objects = render(EVERYTHING);
+    let config = config_file(&objects, "picket.yaml");
+    let hosts = regex::Regex::new(r"([\w-]+)[\w.-]*\.tools\.svc:(\d+)").unwrap();
+    // Three coordinator nodes, three servers of NATS, and the sign-in process.
+    assert_eq!(hosts.find_iter(&config).count(), 7, "{config}");
+    for (host, [name, port]) in hosts.captures_iter(&config).map(|found| found.extract()) {
+        let mut services = objects.iter().filter(|object| object["kind"] == "Service");
+        let service = services.find(|service| service["metadata"]["name"] == name);
+        let spec = &service.expect(host)["spec"];
+        assert!(spec["clusterIP"].is_null(), "{host}");
+        assert_eq!(spec["ports"][0]["port"], port.parse::<u16>().unwrap());
+    }
+    let mut pods = pods(&objects);
+    pods.remove("nats");
+    for (name, pod) in pods {
+        assert_eq!(pod["enableServiceLinks"], true, "{name}");
+        let mut variables = items(&pod["containers"][0]["env"]);
+        let has_namespace = variables.any(|variable| variable["name"] == "PICKET_POD_NAMESPACE");
+        assert!(has_namespace, "{name}");
+    }
+}
+
+#[test]
+#[ignore = "needs helm"]
 fn no_empty_dir_keeps_a_node() {
     let mut kept = Vec::new();
     for object in render(&[EVERYTHING, &["--set=observer.storage="]].concat()) {

@@ -168,6 +168,7 @@ impl CoordinatorClient {
         // the whole process of every program that links this library.
         let http = reqwest::Client::builder()
             .use_preconfigured_tls(tls)
+            .dns_resolver(picket_http::Resolver)
             .https_only(true)
             .no_proxy()
             // With HTTP/2 by prior knowledge, calls that start at the same time wait for one

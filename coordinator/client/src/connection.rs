@@ -9,7 +9,6 @@ use std::convert::Infallible;
 use std::io;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
-use tokio::net::TcpStream;
 use tokio::time::Instant;
 use tokio_rustls::TlsConnector;
 
@@ -41,6 +40,7 @@ impl NodeConnection {
     /// Connects to `address` (`host:port`) on first use. `tls` must come from
     /// [`tls_connector_for_commands`].
     pub(crate) fn new(address: &str, tls: TlsConnector, patience: Duration) -> Self {
+        picket_dns::remember_address(address);
         Self {
             address: address.to_owned(),
             tls,
@@ -81,7 +81,7 @@ impl NodeConnection {
             .ok_or_else(|| invalid(format!("`{}` is not host:port", self.address)))?;
         let name = ServerName::try_from(host.trim_matches(['[', ']']).to_owned())
             .map_err(|e| invalid(e.to_string()))?;
-        let stream = TcpStream::connect(&self.address).await?;
+        let stream = picket_dns::connect(&self.address).await?;
         stream.set_nodelay(true)?;
         Ok(Connection::start(
             self.tls.connect(name, stream).await?,

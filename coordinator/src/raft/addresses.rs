@@ -114,10 +114,15 @@ impl AddressBook {
     /// Replaces the addresses learned from the previous Raft membership with those in `membership`.
     pub fn update_from_membership(&self, membership: &Membership) {
         // The API rejects invalid addresses, but logs of older versions may contain them.
-        let members = membership
+        let members: BTreeMap<u64, Address> = membership
             .nodes()
             .filter_map(|(id, node)| Some((*id, node.addr.parse().ok()?)))
             .collect();
+        // A follower may first call the others in an election.
+        for (node, member) in &members {
+            let address = self.configured.get(&seat_of(*node)).unwrap_or(member);
+            picket_dns::remember(&address.host);
+        }
         *self.members.write().unwrap_or_else(PoisonError::into_inner) = members;
     }
 

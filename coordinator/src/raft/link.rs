@@ -91,7 +91,7 @@ impl Dialer {
             .addresses
             .address_of(node)
             .ok_or("its address is not known here")?;
-        let stream = TcpStream::connect((address.host.as_str(), address.port))
+        let stream = picket_dns::connect(&address.to_string())
             .await
             .map_err(|e| format!("{address}: {e}"))?;
         stream.set_nodelay(true).map_err(|e| e.to_string())?;

@@ -224,6 +224,28 @@ impl ChatOpsSettings {
         all.filter(|file| !file.is_empty()).collect()
     }
 
+    /// Returns the URLs that the notifier may call. Some are secrets.
+    #[must_use]
+    pub fn urls(&self) -> Vec<String> {
+        let mut urls = vec![self.answers.grafana.url.clone()];
+        urls.extend(self.answers.silences.iter().map(|to| to.url.clone()));
+        if !self.slack.bot_token_file.is_empty() {
+            urls.push(self.slack.api_url.clone());
+        }
+        if !self.slack.listen.is_empty() {
+            urls.push(self.slack.response_origin.clone());
+        }
+        for to in self.all_receivers() {
+            let webhooks = [&to.slack.webhook, &to.teams.webhook, &to.webhook.url];
+            urls.extend(webhooks.map(|url| url.expose().to_owned()));
+            if !to.pagerduty.routing_key_file.is_empty() {
+                urls.push(to.pagerduty.url);
+            }
+        }
+        urls.retain(|url| !url.is_empty());
+        urls
+    }
+
     /// Returns true if no notification channel and no reply to alerts is configured.
     #[must_use]
     pub fn is_off(&self) -> bool {
@@ -454,6 +476,29 @@ dashboard_url: https://picket.example
         assert_invalid(answers, &keys);
         let twice = "slack: { people: [{ slack: U1A, person: a, role: viewer }, { slack: U1A, person: 'b c', role: viewer }] }";
         assert_invalid(twice, &["slack.people[1].person", "slack.people[1].slack"]);
+    }
+
+    #[test]
+    fn lists_the_urls_of_all_channels_in_use() {
+        for (text, expected) in [
+            ("{}", &[][..]),
+            (
+                "slack: { bot_token_file: /x, listen: '[::]:1' }",
+                &["https://slack.com/api/", "https://hooks.slack.com"],
+            ),
+            (
+                "{ webhook: { url: a }, answers: { grafana: { url: b } } }",
+                &["b", "a"],
+            ),
+            (
+                "receivers: [{ name: shop, slack: { webhook: a }, teams: { webhook: b },
+                    pagerduty: { routing_key_file: /x, url: c } }]",
+                &["a", "b", "c"],
+            ),
+        ] {
+            let settings: ChatOpsSettings = serde_saphyr::from_str(text).unwrap();
+            assert_eq!(settings.urls(), expected, "{text}");
+        }
     }
 
     #[test]

@@ -76,7 +76,8 @@ impl Resolve for ConfiguredAddress {
     fn resolve(&self, _: Name) -> Resolving {
         let address = self.0.clone();
         Box::pin(async move {
-            let found: Addrs = Box::new(tokio::net::lookup_host(address).await?);
+            let found = picket_dns::resolve_address(&address).await?;
+            let found: Addrs = Box::new(found.into_iter());
             Ok(found)
         })
     }
@@ -88,6 +89,7 @@ impl SignInClient {
     /// # Errors
     /// Returns an error if the TLS configuration cannot be used.
     pub fn new(address: &str, tls: rustls::ClientConfig) -> Result<Self, SessionError> {
+        picket_dns::remember_address(address);
         let http = picket_http::client()
             .use_preconfigured_tls(tls)
             .no_proxy()

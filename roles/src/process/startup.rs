@@ -167,6 +167,7 @@ pub fn run_with_role(
         };
         record_metrics(options.metrics_listen, telemetry).await?;
         if role.is_some() {
+            tokio::spawn(picket_dns::keep_fresh());
             crate::process::certificates::keep_current(options.load_wiring()?.pki_dir().to_owned());
         }
         match telemetry {

@@ -56,7 +56,7 @@ fn check_exposure(mesh: &Mesh) -> Option<CheckResult> {
 }
 
 async fn check_sign_in(address: &str) -> CheckResult {
-    match with_timeout(async { Ok(tokio::net::TcpStream::connect(address).await?) }).await {
+    match with_timeout(async { Ok(picket_dns::connect(address).await?) }).await {
         Ok(_) => CheckResult::ok("sign-in", format!("listens at {address}")),
         Err(why) => CheckResult::failed(
             "sign-in",

@@ -24,7 +24,8 @@ spec:
   {{- /* With the observer's account, `picket doctor` can check what the observer reads. */}}
   serviceAccountName: {{ $full }}-{{ $name | replace "admin" "observer" }}
   automountServiceAccountToken: {{ $row.api | default false }}
-  enableServiceLinks: false
+  {{- /* With the addresses of its Services, a pod of Picket can start while DNS is down. */}}
+  enableServiceLinks: {{ not $isNats }}
   {{- if eq $row.kind "Job" }}
   restartPolicy: Never
   {{- end }}
@@ -119,6 +120,7 @@ ports: { metrics: 9464 }
 env:
   - { name: PICKET_CONFIG, value: /etc/picket/config/picket.yaml }
   - { name: PICKET_POD_IP, valueFrom: { fieldRef: { fieldPath: status.podIP } } }
+  - { name: PICKET_POD_NAMESPACE, valueFrom: { fieldRef: { fieldPath: metadata.namespace } } }
   - { name: PICKET_NATS_USER, value: {{ $row.bus | default "none" }} }
   {{- if eq $name "settings" }}
   - { name: PICKET_AS, value: helm }

@@ -29,6 +29,24 @@ spec:
       nodePort: {{ . }}
       {{- end }}
     {{- end }}
+{{- if has $name (list "coordinator" "nats") }}
+{{- range $number := until (int (get $.Values $name).replicas) }}
+---
+# The kubelet tells the other pods this address, at which they find the member while DNS is down.
+apiVersion: v1
+kind: Service
+{{ include "picket.metadata" (list $ $name (printf "%s-%d" $name $number)) }}
+spec:
+  {{- /* A server of NATS that cannot find the others must get no clients. */}}
+  publishNotReadyAddresses: {{ eq $name "coordinator" }}
+  selector: {{- include "picket.selector" (list $ $name) | nindent 4 }}
+    statefulset.kubernetes.io/pod-name: {{ $full }}-{{ $name }}-{{ $number }}
+  ports:
+    {{- range $port, $at := omit $row.ports "routes" }}
+    - { name: {{ $port }}, targetPort: {{ $port }}, port: {{ $at }} }
+    {{- end }}
+{{- end }}
+{{- end }}
 {{- if $policy.enabled }}
 ---
 apiVersion: networking.k8s.io/v1

@@ -214,7 +214,7 @@ impl Endpoint {
     ) -> anyhow::Result<tokio_rustls::client::TlsStream<TcpStream>> {
         let (host, _) = address.rsplit_once(':').context("it is not host:port")?;
         let name = ServerName::try_from(host.trim_matches(['[', ']']).to_owned())?;
-        let stream = TcpStream::connect(address).await?;
+        let stream = picket_dns::connect(address).await?;
         stream.set_nodelay(true)?;
         Ok(self.to_nodes.connect(name, stream).await?)
     }

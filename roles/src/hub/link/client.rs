@@ -48,6 +48,7 @@ impl HubLink {
         tls.alpn_protocols = vec![wire::ALPN.to_vec()];
         let http = reqwest::Client::builder()
             .use_preconfigured_tls(tls)
+            .dns_resolver(picket_http::Resolver)
             .no_proxy()
             .http2_prior_knowledge()
             .redirect(reqwest::redirect::Policy::none())

@@ -106,9 +106,9 @@ impl Gateways {
         let deadline = tokio::time::Instant::now() + TIMEOUT;
         let mut addresses = std::mem::take(&mut *lock(&self.addresses));
         if addresses.is_empty() {
-            let lookup = tokio::net::lookup_host(self.name.as_str());
+            let lookup = picket_dns::resolve_address(&self.name);
             if let Ok(Ok(all)) = tokio::time::timeout_at(deadline, lookup).await {
-                addresses.extend(all.take(GATEWAYS_MAX));
+                addresses.extend(all.into_iter().take(GATEWAYS_MAX));
             }
         }
         let keys = postcard::to_vec(&*missing).expect("serialization cannot fail");

@@ -1,8 +1,10 @@
 //! The HTTP client for all external systems: safe defaults, bounded responses, and errors without
 //! secrets.
 
+mod dns;
 mod listen;
 
+pub use dns::{Resolver, remember_host};
 pub use listen::listen;
 
 use reqwest::header::HeaderMap;
@@ -19,16 +21,19 @@ const RETRY_AFTER_MAX_S: f64 = 3600.0;
 pub fn client() -> ClientBuilder {
     picket_tls::install();
     reqwest::Client::builder()
+        .dns_resolver(Resolver)
         .redirect(reqwest::redirect::Policy::none())
         .retry(reqwest::retry::never())
         .user_agent("picket")
 }
 
-/// Like [`client`], but bypasses the proxy for a server on this machine.
+/// Like [`client`], but bypasses the proxy for a server on this machine, and
+/// [remembers](remember_host) any other.
 pub fn client_for(server: &Url) -> ClientBuilder {
     if is_loopback(server) {
         client().no_proxy()
     } else {
+        remember_host(server.as_str());
         client()
     }
 }
@@ -136,7 +141,8 @@ mod tests {
         let server = MockServer::start().await;
         let mock = Mock::given(matchers::path("/")).respond_with(answer);
         server.register(mock).await;
-        let url = Url::parse(&format!("{}/?token=hush", server.uri())).unwrap();
+        let port = server.address().port();
+        let url = Url::parse(&format!("http://localhost:{port}/?token=hush")).unwrap();
         let timeout = Duration::from_secs(seconds);
         let client = client_for(&url).timeout(timeout).build()?;
         send(client.get(url), max_bytes).await

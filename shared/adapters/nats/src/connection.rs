@@ -7,6 +7,8 @@ use async_nats::{ClientError, ConnectOptions, Event, ServerAddr};
 use picket_core::config::NatsSettings;
 use picket_core::ports::{PortError, PortResult};
 use picket_core::retry::Backoff;
+use rand::seq::SliceRandom as _;
+use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 use tokio::sync::watch;
 
@@ -54,6 +56,7 @@ impl Connection {
             .collect::<std::io::Result<_>>()
             .map_err(|error| PortError::refused("mesh.nats_url", error.to_string()))?;
         let servers = urls.join(", ");
+        let services = service_addresses(&addresses, settings, picket_dns::service_address);
         let (report, trouble) = watch::channel(NO_ANSWER.to_owned());
         let mut options = options_with_credentials(settings)?
             .name("picket")
@@ -73,7 +76,10 @@ impl Connection {
         if without_server == WithoutServer::KeepTrying {
             options = options.retry_on_initial_connect();
         }
-        let connected = options.connect(addresses).await;
+        if !services.is_empty() {
+            options = options.retain_servers_order();
+        }
+        let connected = options.connect([services, addresses].concat()).await;
         let client = connected.map_err(|error| PortError::Unavailable {
             what: format!("NATS at {servers}"),
             why: error.to_string(),
@@ -112,6 +118,26 @@ impl Connection {
 }
 
 const NO_ANSWER: &str = "no server answers";
+
+/// Returns the servers' Services in random order. The client resolves names itself and waits for
+/// DNS without a deadline, so it must try these first. TLS needs the names.
+fn service_addresses(
+    servers: &[ServerAddr],
+    settings: &NatsSettings,
+    service_address: impl Fn(&str) -> Option<IpAddr>,
+) -> Vec<ServerAddr> {
+    let has_certificates = !settings.ca_file.is_empty() || !settings.cert_file.is_empty();
+    if has_certificates || servers.iter().any(ServerAddr::tls_required) {
+        return Vec::new();
+    }
+    let service = |server: &ServerAddr| {
+        let address = SocketAddr::new(service_address(server.host())?, server.port());
+        address.to_string().parse().ok()
+    };
+    let mut services: Vec<ServerAddr> = servers.iter().filter_map(service).collect();
+    services.shuffle(&mut rand::rng());
+    services
+}
 
 fn without_credentials(url: &str) -> String {
     let url = url.trim();
@@ -165,4 +191,28 @@ fn read_file(key: &str, file: &str) -> PortResult<Option<String>> {
 
 fn reconnect_delay(attempts: usize) -> Duration {
     RECONNECT_BACKOFF.delay(u32::try_from(attempts).unwrap_or(u32::MAX), rand::random())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn uses_a_service_only_without_tls() {
+        for (url, ca_file, expected) in [
+            ("nats://own:4223", "", &["nats://[fd00::1]:4223"][..]),
+            ("nats://other:4223", "", &[]),
+            ("tls://own:4223", "", &[]),
+            ("nats://own:4223", "ca.pem", &[]),
+        ] {
+            let settings = NatsSettings {
+                ca_file: ca_file.to_owned(),
+                ..NatsSettings::default()
+            };
+            let kubelet = |host: &str| (host == "own").then(|| "fd00::1".parse().unwrap());
+            let services = service_addresses(&[url.parse().unwrap()], &settings, kubelet);
+            let urls: Vec<_> = services.iter().map(ServerAddr::as_url_str).collect();
+            assert_eq!(urls, expected, "{url} {ca_file}");
+        }
+    }
 }

@@ -7,6 +7,7 @@ use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use rustls::{CertificateError, ClientConfig, DigitallySignedStruct, RootCertStore};
 use std::future::Future;
 use std::io;
+use std::net::SocketAddr;
 use std::path::Path;
 use std::pin::Pin;
 use std::sync::Arc;
@@ -109,10 +110,44 @@ impl PostgresSettings {
 
     /// Connects to the server. The connection closes when the client is dropped.
     pub(super) async fn connect(&self) -> Result<Client, Error> {
-        let (client, connection) = self.config.connect(self.tls.clone()).await?;
-        // The result is ignored, because the call that waits for an answer receives the same error.
-        tokio::spawn(connection);
-        Ok(client)
+        let addresses = self.resolve_hosts().await.unwrap_or_default();
+        let rounds = addresses.iter().map(Vec::len).max().unwrap_or_default();
+        let mut round = 0;
+        loop {
+            // The client takes one address for each host, and TLS still verifies the host's name.
+            let mut config = self.config.clone();
+            for of_host in &addresses {
+                config.hostaddr(of_host[round % of_host.len()].ip());
+            }
+            round += 1;
+            match config.connect(self.tls.clone()).await {
+                Ok((client, connection)) => {
+                    // The result is ignored, because the call that waits for an answer receives
+                    // the same error.
+                    tokio::spawn(connection);
+                    return Ok(client);
+                }
+                Err(error) if round >= rounds => return Err(error),
+                Err(_) => {}
+            }
+        }
+    }
+
+    /// Returns the addresses of each host, also while DNS is down. With `None`, the client finds
+    /// the hosts itself, and reports why it cannot.
+    async fn resolve_hosts(&self) -> Option<Vec<Vec<SocketAddr>>> {
+        if !self.config.get_hostaddrs().is_empty() {
+            return None;
+        }
+        let mut addresses = Vec::new();
+        for host in self.config.get_hosts() {
+            let Host::Tcp(name) = host else {
+                return None;
+            };
+            let found = picket_dns::resolve(name, 0).await.ok();
+            addresses.push(found.filter(|found| !found.is_empty())?);
+        }
+        Some(addresses)
     }
 }
 

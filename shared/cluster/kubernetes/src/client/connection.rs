@@ -12,6 +12,7 @@ use hyper_rustls::{
 };
 use hyper_timeout::TimeoutConnector;
 use hyper_util::client::legacy::connect::HttpConnector;
+use hyper_util::client::legacy::connect::dns::Name;
 use hyper_util::client::legacy::connect::proxy::{SocksV5, Tunnel};
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
 use kube::client::{Body, ConfigExt as _};
@@ -75,7 +76,12 @@ fn build(config: &kube::Config, credentials: Credentials) -> Result<kube::Client
 }
 
 fn dialer(proxy: Option<&Uri>, tls: &ClientConfig) -> Result<Dialer, BoxError> {
-    let mut tcp = HttpConnector::new();
+    // The connector replaces port 0 with that of the URL.
+    let resolver = tower::service_fn(|name: Name| async move {
+        let found = picket_dns::resolve(name.as_str(), 0).await;
+        found.map(Vec::into_iter)
+    });
+    let mut tcp = HttpConnector::new_with_resolver(resolver);
     tcp.enforce_http(false);
     let Some(proxy) = proxy else {
         let direct = tcp.map_response(MaybeHttpsStream::Http);
