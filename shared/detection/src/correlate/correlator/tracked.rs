@@ -355,7 +355,11 @@ pub(super) fn anomaly_key(anomaly: &Anomaly) -> AnomalyKey {
         anomaly.symptom,
         peer,
         anomaly.object.clone(),
-        anomaly.alert.as_ref().or(pod).cloned(),
+        anomaly
+            .alert
+            .as_deref()
+            .or(pod.map(String::as_str))
+            .map(str::to_owned),
     )
 }
 
