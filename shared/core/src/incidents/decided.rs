@@ -5,8 +5,12 @@
 
 use crate::action::{Action, RemediationKind};
 use crate::ids::ServiceId;
+use crate::incident::Incident;
 use crate::incident_record::IncidentRecord;
 use serde::{Deserialize, Serialize};
+
+/// The rule that blames the cluster's DNS. The name is stored, and never changes.
+pub const DNS_DOES_NOT_ANSWER: &str = "dns_does_not_answer";
 
 /// A row of a table. `F` is the type of the table's functions.
 #[derive(Copy, Clone, Debug)]
@@ -85,6 +89,17 @@ impl Decided {
             step: Some(action.kind()),
             ..Self::new(question, rule, &action.service)
         }
+    }
+}
+
+impl Incident {
+    /// Returns true if its shared fault is that of the cluster's DNS.
+    #[must_use]
+    pub fn is_about_dns(&self) -> bool {
+        let blames_dns = |decided: &Decided| {
+            decided.question == Question::Blame && decided.rule == DNS_DOES_NOT_ANSWER
+        };
+        self.shared_fault().is_some() && self.decided.iter().any(blames_dns)
     }
 }
 
