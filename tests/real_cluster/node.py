@@ -236,6 +236,18 @@ class Node:
         with Path("/run/netns", self.name).open() as namespace:
             set_network(namespace)
 
+    def block_dns(self) -> None:
+        """Drops what pods send to their name server, before kube-proxy can redirect it."""
+        self.change_dns_filter("--insert")
+
+    def unblock_dns(self) -> None:
+        self.change_dns_filter("--delete")
+
+    def change_dns_filter(self, change: str) -> None:
+        for protocol in ("udp", "tcp"):
+            rule = ["PREROUTING", "--destination", self.address, "--protocol", protocol, "--dport", "53", "-j", "DROP"]
+            run(["ip", "netns", "exec", self.name, "iptables", "--wait", "--table", "raw", change, *rule])
+
     def outer_process(self) -> str:
         """Returns the id of the process that has made the node's mounts, and lasts as long as they do."""
         supervisor = json.loads((self.folder / "owned.json").read_text())["supervisor"]

@@ -41,8 +41,8 @@ def fetch(url: str, body: Json | None = None, token: str = "") -> bytes:
         return bytes(response.read())
 
 
-def serve_model(prompts: list[bytes]) -> str:
-    """Starts a model that keeps each request and always gives the same answer. Returns its address."""
+def serve_model(prompts: list[bytes], script: Callable[[Json], bytes | None] = lambda _: None) -> str:
+    """Starts a model that keeps each request, and gives a fixed answer unless `script` has one. Returns its address."""
     text = "The steps do not show it."
     # The first two fields answer a question, and the others conclude an incident.
     content = json.dumps({"citations": [1], "answer": text, "found": False, "cause": text})
@@ -53,10 +53,10 @@ def serve_model(prompts: list[bytes]) -> str:
 
     class Handler(http.server.BaseHTTPRequestHandler):
         def do_POST(self) -> None:
-            prompts.append(self.rfile.read(int(self.headers["Content-Length"])))
+            prompts.append(prompt := self.rfile.read(int(self.headers["Content-Length"])))
             self.send_response(200)
             self.end_headers()
-            self.wfile.write(json.dumps(answer).encode())
+            self.wfile.write(script(json.loads(prompt)) or json.dumps(answer).encode())
 
         def log_message(self, *_: object) -> None:
             pass

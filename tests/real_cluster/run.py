@@ -31,6 +31,8 @@ import rollback_order
 import secops
 import shelf.live
 import spare_nodes
+import three_teams.cases
+import three_teams.live
 import tuning
 import workloads
 from faults import FAULTS, Fault
@@ -162,6 +164,7 @@ def parse_options() -> tuple[list[Scenario], argparse.Namespace]:
         gateway.faults.NAME,
         backends.NAME,
         tuning.NAME,
+        three_teams.cases.NAME,
     ]
     parser = argparse.ArgumentParser(description=__doc__)
     choices = f"{', '.join(names)}, or single faults of `{changes.NAME}` and `{night.NAME}`"
@@ -209,6 +212,10 @@ def parse_options() -> tuple[list[Scenario], argparse.Namespace]:
     options.rollback_order = rollback_order.NAME in (options.names or names)
     options.spare_nodes = spare_nodes.NAME in (options.names or names)
     options.tuning = tuning.NAME in (options.names or names)
+    options.three_teams = three_teams.cases.choose(options.only) * (three_teams.cases.NAME in (options.names or names))
+    cases = [case.name for case in three_teams.cases.CASES]
+    if options.names == [three_teams.cases.NAME] and not set(options.only or ()) <= set(cases):
+        parser.error(f"--only takes these cases: {', '.join(cases)}")
     options.passwords = passwords.NAME in (options.names or names)
     # It builds 3 GB of programs first, so it runs only by name.
     options.shelf = shelf.live.NAME in options.names
@@ -250,6 +257,7 @@ def main() -> bool:
         has_changes = options.chosen_faults or options.ordinary
         has_own_mesh = options.rightsizing or options.secops or options.passwords or options.gitops or options.nights
         has_own_mesh = has_own_mesh or options.kept_data or options.rollback_order or options.backends or options.tuning
+        has_own_mesh = has_own_mesh or options.three_teams
         if not (scenarios or has_changes or has_own_mesh or options.spare_nodes or options.shelf or options.gateway):
             return has_passed
         flux_crds = gitops.install(options.gitops)
@@ -261,6 +269,8 @@ def main() -> bool:
             night_cluster.load_images(node, options.night_faults, sdk)
         if options.rollback_order:
             night_cluster.load_images(node, rollback_order.FAULTS, sdk)
+        if options.three_teams:
+            night_cluster.load_images(node, [case.fault for case in options.three_teams], sdk)
         if options.shelf:
             resource.setrlimit(resource.RLIMIT_NOFILE, (resource.getrlimit(resource.RLIMIT_NOFILE)[1],) * 2)
             shelf.live.load_images(node)
@@ -291,6 +301,8 @@ def main() -> bool:
             has_passed = rollback_order.Run(node, copy, options.output).run() and has_passed
         for variant in options.nights:
             has_passed = night.Run(variant, node, copy, options).run() and has_passed
+        if options.three_teams:
+            has_passed = three_teams.live.Run(node, copy, options.three_teams, options.output).run() and has_passed
         if options.backends:
             has_passed = backends.Run(node, copy, options).run() and has_passed
         if options.shelf:

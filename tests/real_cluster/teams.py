@@ -17,6 +17,8 @@ from workloads import Json
 # Each team has a user and a receiver of its name, and the namespaces that begin with it.
 OTHER_TEAM = {"pay": "shop", "shop": "pay"}
 REACTION_S_MAX = 60
+# Longer than the dashboard keeps an idle connection to the sign-in process, so that it needs a new one.
+WITHOUT_DNS_S = 30
 
 
 def channels(url: str) -> Json:
@@ -104,6 +106,20 @@ class Teams:
         self.fleet.check(shown["receivers"] == ["shop"] and not shown["warnings"], f"`picket route` says {shown}")
         self.message("shop", kind="test")
 
+    def check_without_dns(self) -> None:
+        hub = self.fleet.hub
+        hub.node.block_dns()
+        try:
+            time.sleep(WITHOUT_DNS_S)
+            hub.kubernetes.apply(workloads.important_and_down("shop-late"))
+            self.faults_due_at = time.monotonic() + 2 * REACTION_S_MAX
+            incident = self.message("shop", kind="incident", cluster=hub.cluster, namespace="shop-late")["incident"]
+            self.admin.get(f"incidents/{incident}")
+            for how, shown in (("a login", self.admin.picket("top")), ("a certificate", hub.certified("top"))):
+                self.fleet.check(incident in json.dumps(shown), f"with {how}, `picket top` lacks {incident}")
+        finally:
+            hub.node.unblock_dns()
+
     def thaw(self) -> None:
         matches = [one["matches"]["workloads"] for one in self.admin.picket("policy", "ls")]
         self.fleet.check(matches == [["east/pay-eu/api", "main/pay-eu/api"]], f"the freeze matches {matches}")
@@ -164,6 +180,8 @@ def teams(fleet: Fleet) -> None:
         test.thaw()
     with test.step("shop sets a STOP, and everybody hears of it"):
         test.stop()
+    with test.step("without the cluster's DNS, shop is paged, and the dashboard and `picket top` answer"):
+        test.check_without_dns()
     for name in (*OTHER_TEAM, "default"):
         test.check_no_leak(name)
     fleet.check_invariants(hub, joined)

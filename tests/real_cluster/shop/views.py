@@ -130,3 +130,14 @@ def pause_queue() -> None:
 
     for consumer in (one for one in gc.get_objects() if type(one) is Consumer):
         consumer.call_soon(consumer.cancel_task_queue, "celery")
+
+
+def for_tenant(path: str) -> int:
+    try:
+        if "index" in broken:
+            raise OSError("the local index is corrupt")
+        call_all(path)
+    except Exception as error:
+        logging.error("tenant %s: request failed: %s: %s", os.environ["TENANT"], type(error).__name__, error)
+        return 500
+    return 200
