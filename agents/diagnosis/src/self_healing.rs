@@ -278,8 +278,11 @@ fn recent_requests(service: &ServiceId, context: &DiagnosisContext) -> Option<Re
 }
 
 /// Returns true if the service's latest requests went well. Its symptoms take longer to end.
+/// Without a ready pod, those requests are from before the fault.
 pub(crate) fn has_recovered(service: &ServiceId, context: &DiagnosisContext) -> bool {
-    let clues = context.readings.get(service).and_then(|r| r.clues.as_ref());
+    let readings = context.readings.get(service);
+    let serving = readings.filter(|known| known.pods.is_none_or(|pods| pods.ready() > 0));
+    let clues = serving.and_then(|known| known.clues.as_ref());
     clues.is_some_and(|clues| {
         let recent = clues.recent();
         let is_fast = clues.usual_ms.is_some_and(|ms| recent.mean_ms() < 2.0 * ms);

@@ -1,14 +1,15 @@
-//! Tells a person where to look when Picket has no remedy. The text quotes what programs wrote, so
+//! Tells a person where to look. The text quotes what programs wrote, so
 //! it is added after the diagnosis and reaches no model.
 
-use picket_core::anomaly::Symptom;
-use picket_core::clues::{Clues, ErrorKind};
+use picket_core::clues::{AFTER_SECRET_MS, Clues, ErrorKind};
+use picket_core::cluster_problem::ApiFacts;
 use picket_core::diagnosis::Diagnosis;
 use picket_core::ids::ServiceId;
 use picket_core::incident::Incident;
 use picket_core::ports::{DiagnosisContext, Readings};
 use picket_core::redact::Redacted;
 use picket_core::severity::has_impact;
+use picket_core::words::{command_to_list, is_plain};
 
 /// The coordinator limits the length of a sentence.
 const SUMMARY_CHARS_MAX: usize = 240;
@@ -21,20 +22,31 @@ pub fn add_whereabouts(diagnosis: &mut Diagnosis, incident: &Incident, context: 
         .anomalies
         .iter()
         .any(|a| has_impact(a.symptom) || a.is_noticeable());
-    if !is_failure || diagnosis.verdict.remedy().is_some() {
-        return;
-    }
     let clues = |service: &ServiceId| context.readings.get(service)?.clues.as_deref();
     let place = &diagnosis.place().unwrap_or(&incident.service).clone();
     let details = &mut diagnosis.details;
     let readings = context.readings.get(place);
+    details.next_command = next_command(place, is_failure, readings);
+    if !is_failure {
+        return;
+    }
+    details.changed_secret = [&incident.service, place].into_iter().find_map(|workload| {
+        let clues = clues(workload)?;
+        let (secret, at) = clues.changed_secret.as_ref()?;
+        let fits = AFTER_SECRET_MS.contains(&incident.onset.since_ms(*at))
+            || clues.has_error(ErrorKind::Authentication, context.now);
+        fits.then(|| (workload.clone(), secret.clone()))
+    });
+    if diagnosis.verdict.remedy().is_some() {
+        return;
+    }
     let mut parts = Vec::new();
     if incident.shared_fault().is_none() {
         let (sentence, fact) = describe_start(place, incident, context);
         parts.push(sentence);
         details.first_failure = fact;
     }
-    if let Some(api) = readings.and_then(|readings| readings.api.as_ref()) {
+    if let Some(api) = readings.and_then(present_problem) {
         let summary = api.summary.trim_end_matches('.');
         parts.push(format!("{summary:.SUMMARY_CHARS_MAX$}"));
     }
@@ -49,10 +61,12 @@ pub fn add_whereabouts(diagnosis: &mut Diagnosis, incident: &Incident, context: 
         let error = new_error(clues(one)?, incident, context)?;
         Some((one.clone(), error.clone()))
     });
-    let command = details
-        .next_command
-        .insert(next_command(place, incident, readings));
-    parts.push(format!("Next: {command}"));
+    parts.extend(
+        details
+            .next_command
+            .iter()
+            .map(|command| format!("Next: {command}")),
+    );
     diagnosis.sentence = format!("{} {}", diagnosis.sentence, parts.join(". "));
 }
 
@@ -118,27 +132,108 @@ fn new_error<'a>(
     Some(&best.text)
 }
 
-fn next_command(place: &ServiceId, incident: &Incident, readings: Option<&Readings>) -> String {
-    // Names come from telemetry, and a person pastes the command into a shell.
-    let plain = |name: &str| {
-        let is_plain = |c: &char| c.is_ascii_alphanumeric() || matches!(c, '-' | '.');
-        name.chars().filter(is_plain).take(253).collect::<String>()
+fn present_problem(readings: &Readings) -> Option<&ApiFacts> {
+    readings.api.as_deref().filter(|api| !api.has_ended)
+}
+
+/// Returns a command that only reads, and that works with the pods as they are now.
+fn next_command(
+    place: &ServiceId,
+    is_failure: bool,
+    readings: Option<&Readings>,
+) -> Option<String> {
+    // The observer knows which pod fails, and whether its container has started.
+    let problem = readings.and_then(present_problem);
+    let of_pod = problem.filter(|api| api.pods.is_some());
+    let advised = of_pod.and_then(|api| api.next.as_ref()?.command.clone());
+    // A command with a payload changes something, and needs its explanation.
+    if let Some(command) = advised.filter(|command| is_plain(command, "-. /")) {
+        return Some(command);
+    }
+    let (namespace, name) = (&place.namespace, place.workload_name());
+    let kind = place.kind().unwrap_or("deployment").to_lowercase();
+    let pods = readings.and_then(|known| known.pods);
+    let Some(pods) = pods.filter(|_| is_plain(&format!("{namespace}{kind}{name}"), "-.")) else {
+        return command_to_list(place);
     };
-    let (namespace, name) = (plain(&place.namespace), plain(place.workload_name()));
-    let kind = plain(place.kind().unwrap_or("deployment")).to_lowercase();
-    let (pods, clues) = readings.map_or((None, None), |r| (r.pods, r.clues.as_deref()));
-    let odd = clues.and_then(|clues| Some(plain(&clues.contrast()?.bad_pods.first()?.name)));
-    let has_crashed = incident.symptoms_of(place).contains(&Symptom::Restarts);
-    match (kind.as_str(), pods) {
-        ("node", _) => format!("kubectl describe node {name}"),
-        ("cluster", _) => "kubectl get nodes; kubectl -n kube-system get pods".to_owned(),
-        _ if namespace.is_empty() => format!("curl --verbose {name}"),
-        (_, None) => format!("kubectl -n {namespace} get pods,services,endpointslices"),
-        _ if let Some(pod) = odd => format!("kubectl -n {namespace} logs {pod} --tail=50"),
-        _ if has_crashed => format!("kubectl -n {namespace} logs {kind}/{name} --previous"),
-        (_, Some(pods)) if pods.current.total + pods.old.total == 0 => {
-            format!("kubectl -n {namespace} describe {kind}/{name}")
+    let odd = readings.and_then(|known| {
+        let pod = *known.clues.as_ref()?.contrast()?.bad_pods.first()?;
+        Some(&pod.name).filter(|name| !name.is_empty() && is_plain(name, "-."))
+    });
+    let all = pods.current.merge(pods.old);
+    // kubectl picks one pod of a workload, a ready one if it can, and only for the built-in kinds.
+    let picks_pod = matches!(kind.as_str(), "deployment" | "statefulset" | "daemonset");
+    let have_all_crashed = all.crashed_at.is_some() && all.ready == 0 && pods.old.total == 0;
+    let do_all_run = all.ready == all.total || all.hangs_since.is_some();
+    let arguments = if !is_failure || all.total == 0 {
+        format!("describe {kind}/{name}")
+    } else if let Some(pod) = odd {
+        format!("logs {pod} --tail=50")
+    } else if picks_pod && have_all_crashed {
+        format!("logs {kind}/{name} --previous")
+    } else if picks_pod && do_all_run {
+        format!("logs {kind}/{name} --tail=50")
+    } else {
+        // A container may never have started. This takes the name as a prefix.
+        format!("describe pod {name}-")
+    };
+    Some(format!("kubectl -n {namespace} {arguments}"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use picket_core::cluster_problem::{Advice, PodFacts};
+    use picket_core::pods::{PodGroup, WorkloadPods};
+    use picket_core::time::Timestamp;
+
+    #[test]
+    fn the_command_works_in_the_state_of_the_pods() {
+        let with_pods = |total, ready, has_crashed: bool| Readings {
+            pods: Some(WorkloadPods {
+                current: PodGroup {
+                    total,
+                    ready,
+                    crashed_at: has_crashed.then_some(Timestamp(0)),
+                    ..PodGroup::default()
+                },
+                ..WorkloadPods::default()
+            }),
+            ..Readings::default()
+        };
+        let with_problem = |has_ended| Readings {
+            api: Some(Box::new(ApiFacts {
+                pods: Some(PodFacts::default()),
+                next: Some(Advice::new("", "kubectl -n shop describe pod api-1".into())),
+                has_ended,
+                ..ApiFacts::default()
+            })),
+            ..with_pods(2, 2, false)
+        };
+        for (readings, expected) in [
+            (with_pods(2, 2, false), "logs deployment/api --tail=50"),
+            (with_pods(2, 0, true), "logs deployment/api --previous"),
+            (with_pods(2, 1, true), "describe pod api-"),
+            (with_pods(2, 0, false), "describe pod api-"),
+            (with_pods(0, 0, false), "describe deployment/api"),
+            (with_problem(false), "describe pod api-1"),
+            (with_problem(true), "logs deployment/api --tail=50"),
+            (Readings::default(), "get pods,services,endpointslices"),
+        ] {
+            let command = next_command(
+                &ServiceId::new("east", "shop", "api"),
+                true,
+                Some(&readings),
+            );
+            assert_eq!(command, Some(format!("kubectl -n shop {expected}")));
         }
-        _ => format!("kubectl -n {namespace} logs {kind}/{name} --tail=50"),
+        for (name, expected) in [
+            ("api.pay.com", Some("curl --verbose api.pay.com")),
+            ("Node/10.0.0.23", Some("kubectl get nodes -o wide")),
+            ("Alert/Backlog", None),
+        ] {
+            let command = next_command(&ServiceId::new("east", "", name), true, None);
+            assert_eq!(command.as_deref(), expected);
+        }
     }
 }

@@ -14,17 +14,19 @@ use fields::{
     describe_actuator_report, describe_cost, describe_evidence, describe_outcome, describe_risk,
     violation_reasons,
 };
+use picket_core::alert::is_web_link;
 use picket_core::change::FieldValue;
 use picket_core::coordination::LedgerEntry;
 use picket_core::ids::EntryId;
 use picket_core::ledger::EntryState;
 use picket_core::limits::{LimitRule, Violation};
+use picket_core::mitigation::MITIGATION;
 use picket_core::outcome::Outcome;
 use picket_core::pages::{ProblemPage, StepKind};
 use picket_core::parts::{PartHealth, PartState};
 use picket_core::proposal::Work;
 use picket_core::time::Timestamp;
-use picket_core::words::{IncidentWords, PageLines, describe_entry};
+use picket_core::words::{IncidentWords, PageLines, command_to_list, describe_entry};
 
 /// Maximum length of the value in a message's label-value pair.
 const FIELD_VALUE_CHARS_MAX: usize = 500;
@@ -174,23 +176,17 @@ impl MessageContent {
     /// Creates the content for a workload that is broken or works again.
     #[must_use]
     pub fn for_workload_problem(problem: &ProblemPage) -> Self {
-        let (footer, over) = if problem.is_cap() {
-            (problem.subject(), "needs no more attention")
-        } else {
-            let footer = format!("incident {}", problem.incident);
-            let over = match problem.has_recovered {
-                true => "works again",
-                false => "no longer pages; recovery is not confirmed",
-            };
-            (footer, over)
-        };
         let name = sanitize_line(&problem.subject(), NAME_CHARS_MAX);
-        let footer = sanitize_line(&footer, NAME_CHARS_MAX);
+        let footer = if problem.is_cap() {
+            name.clone()
+        } else {
+            sanitize_line(&format!("incident {}", problem.incident), NAME_CHARS_MAX)
+        };
         if problem.over_at.is_some() {
-            let title = sanitize_line(&format!("Resolved: {name} {over}"), TITLE_CHARS_MAX);
+            let (over, body) = describe_end(problem);
             return Self {
-                title,
-                body: String::new(),
+                title: sanitize_line(&format!("Resolved: {name} {over}"), TITLE_CHARS_MAX),
+                body: body.to_owned(),
                 facts: Vec::new(),
                 until: None,
                 footer,
@@ -200,10 +196,12 @@ impl MessageContent {
         let title = lines.heading(problem.severity, &name);
         let mut facts = lines.labelled(&problem.next_step);
         let why = facts.extract_if(.., |(label, _)| *label == "Why").next();
-        let body = why.map_or(lines.what, |(_, text)| text);
+        let body = why.map(|(_, text)| text).unwrap_or_default();
         facts.push(("Since", problem.since.time_of_day()));
-        for (_, text) in &mut facts {
-            *text = sanitize_line(text, BODY_CHARS_MAX);
+        for (label, text) in &mut facts {
+            if *label != PageLines::RUNBOOK || !is_web_link(text) {
+                *text = sanitize_line(text, BODY_CHARS_MAX);
+            }
         }
         Self {
             title: sanitize_line(&title, TITLE_CHARS_MAX),
@@ -249,6 +247,27 @@ impl MessageContent {
             until: None,
             footer: sanitize_line(id.as_str(), NAME_CHARS_MAX),
         }
+    }
+}
+
+/// Returns how a page has ended, and what that means. Without a recovery, it speaks only of the
+/// incident, because another one may have seen the workload work again.
+fn describe_end(problem: &ProblemPage) -> (&'static str, &'static str) {
+    if problem.is_cap() {
+        ("needs no more attention", "")
+    } else if problem.has_recovered {
+        ("works again", "")
+    } else if problem.context.is_merged {
+        (
+            "no longer pages here",
+            "This incident has become part of the incident of its cause.",
+        )
+    } else {
+        (
+            "no longer pages",
+            "This incident was closed without a check of the recovery, for example because it was \
+             accepted or its workload was removed.",
+        )
     }
 }
 
@@ -345,7 +364,8 @@ fn approval_request_summary(entry: &LedgerEntry, now: Timestamp) -> MessageConte
     let facts = &mut page.facts;
     if let Some(playbook) = &entry.playbook {
         facts.push(("Playbook", sanitize_line(&playbook.name, NAME_CHARS_MAX)));
-    } else if !proposal.is_requested() {
+    } else if !proposal.is_requested() && proposal.cause != MITIGATION {
+        // A mitigation has its suspicion under Why.
         facts.push(("Cause", proposal.describe_cause()));
     }
     if !proposal.is_requested() {
@@ -388,7 +408,10 @@ fn approval_request_summary(entry: &LedgerEntry, now: Timestamp) -> MessageConte
         ));
     }
     if let Some(deadline) = entry.deadline {
-        facts.push(("Time left", words::format_duration(deadline.since_ms(now))));
+        facts.push((
+            "Request expires in",
+            words::format_duration(deadline.since_ms(now)),
+        ));
     }
     page.until = entry.deadline;
     page
@@ -432,7 +455,14 @@ fn page_summary(entry: &LedgerEntry) -> MessageContent {
             "The change stays. If it caused the harm, run `picket undo {id}`; otherwise `picket resolve {id} --as settled`"
         )
     } else {
-        format!("Check the workload, and open {} on the dashboard", entry.id)
+        let look = command_to_list(&entry.work.action().service);
+        let look = look
+            .map(|command| format!(": {command}"))
+            .unwrap_or_default();
+        format!(
+            "Open {} on the dashboard, and check the workload{look}",
+            entry.id
+        )
     };
     let mut page = as_page(entry, what, &next_step);
     let facts = &mut page.facts;

@@ -150,7 +150,7 @@ fn does_not_restore_the_release_that_it_rolled_back() {
 
 #[test]
 fn rollback_says_why_it_needs_approval() {
-    let no_record = "needs approval: revision 3 was never seen healthy";
+    let no_record = "needs approval: Picket has not watched revision 3 run well";
     assert_proposal(&bad_release_scene(), true, no_record);
     let chart = two_bad_releases_scene().edit_readings("cart", |r| {
         r.circumstances.history.is_from_chart = true;

@@ -256,6 +256,17 @@ fn failed_authentication_after_a_changed_secret_gets_a_restart() {
     };
     scene(ErrorKind::Authentication).assert_offers("pricing", RolloutRestart);
     assert_eq!(scene(ErrorKind::Other).remedy(), None);
+    let named = scene(ErrorKind::Other).diagnose().details.changed_secret;
+    assert_eq!(named, Some((service_id("pricing"), "db".to_owned())));
+}
+
+#[test]
+fn requests_did_not_go_well_without_a_ready_pod() {
+    for (ready, went_well) in [(2, true), (0, false)] {
+        let scene = failing(800, &[pod("a", 0, WELL, WELL)]).with_pods("pricing", ready, None);
+        let found = format!("{:?}", scene.diagnose());
+        assert_eq!(found.contains("went well"), went_well, "{found}");
+    }
 }
 
 #[test]

@@ -261,7 +261,12 @@ impl Inquiry<'_> {
             && !self.context.mitigations.permitted.is_empty()
             && blames_release(cause, self.context);
         let name = cause.service.workload_name();
-        has_ended.then(|| Force::Wait.raise("harm_has_ended", format!("{name} serves well again")))
+        has_ended.then(|| {
+            Force::Wait.raise(
+                "harm_has_ended",
+                format!("the latest reports of {name} show no harm"),
+            )
+        })
     }
 
     /// Returns the rule that brought a candidate up, and those that spoke against it.

@@ -47,8 +47,9 @@ pub(crate) fn assess(facts: &Facts<'_>) -> Assessment {
     let log_patterns = facts.parties().into_iter().flat_map(|one| {
         let logs = scene.clues(&one).and_then(|clues| clues.logs.as_ref());
         let patterns = logs.into_iter().flat_map(|logs| &logs.patterns);
-        let current =
-            patterns.filter(|pattern| !pattern.is_error || errors.is_current(&one, pattern));
+        let current = patterns.filter(|pattern| {
+            pattern.is_evidence() && (!pattern.is_error || errors.is_current(&one, pattern))
+        });
         Vec::from_iter(
             current
                 .take(SAVED_PATTERNS_MAX.0)

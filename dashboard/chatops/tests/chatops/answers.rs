@@ -89,7 +89,7 @@ fn slack_bot_client(mock: &HttpMock) -> Arc<SlackClient> {
 fn alert_name_may_contain_a_colon() {
     let mut finding = sample_diagnosis();
     let anomaly = &mut finding.incident.anomalies[0];
-    anomaly.alert = Some("Shop: cart is down".to_owned());
+    anomaly.alert = Some("Shop: cart is down".into());
     anomaly.series = "Shop: cart is down: no pod is ready".to_owned();
     assert_eq!(finding.alert_names(), ["Shop: cart is down"]);
 }

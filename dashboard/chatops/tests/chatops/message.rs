@@ -93,7 +93,7 @@ fn approval_request_contains_all_details() {
         "Cost\nThis erases its files. 2 pods unavailable at a time",
         "Risk\nIt may not help.",
         "memory high, latency high; read 20 s ago",
-        "Time left\n15 min 0 s",
+        "Request expires in\n15 min 0 s",
         "<!date^1760000900^{time_secs}|",
         "act-7, proposed by sre, incident inc-3",
         "https://picket.example/#/entry/act-7",

@@ -31,7 +31,7 @@ async fn reports_broken_workload_once_then_resolves() {
 
     let sent = mock.nth_body(POSTS, 1).await;
     check_body(&sent);
-    let title = "Sev-1 east/shop/cart: it needs a person";
+    let title = "Sev-1 east/shop/cart: Container cart ends with exit code 1";
     assert_says(
         &sent,
         &[title, "Why: Container cart", "no such table", "Do\nkubectl"],
@@ -42,8 +42,11 @@ async fn reports_broken_workload_once_then_resolves() {
     mock.wait_for("/teams", 1).await;
 
     page.over_at = Some(START_TIME);
-    let title = MessageContent::for_workload_problem(&page).title;
-    assert!(title.contains("not confirmed"), "{title}");
+    let end = MessageContent::for_workload_problem(&page);
+    assert!(
+        end.title.ends_with("no longer pages") && end.body.contains("without a check"),
+        "{end:?}"
+    );
     page.has_recovered = true;
     setup.edit_first_page(|shown| *shown = page);
     assert_says(&mock.nth_body(EDITS, 1).await, &["works again"]);
@@ -68,7 +71,7 @@ async fn a_page_is_raised_and_closed_on_every_channel() {
 
     setup.edit_first_page(|page| {
         page.severity = Severity::One;
-        page.summary = "No pod runs".into();
+        page.summary = "No pod runs: its node is gone".into();
     });
     mock.wait_for("/pagerduty", 3).await;
     assert_says(&mock.nth_body(EDITS, 1).await, &["Now Sev-1"]);
@@ -98,8 +101,27 @@ async fn a_page_is_raised_and_closed_on_every_channel() {
     );
     let raised = mock.nth_body("/hook", 2).await;
     assert_eq!(raised["severity"], 1);
-    assert_eq!(raised["text"], "No pod runs");
-    assert_eq!(raised["details"]["Why"], "No pod runs");
+    assert_eq!(raised["text"], "No pod runs: its node is gone");
+    assert_eq!(raised["details"]["Why"], "No pod runs: its node is gone");
     assert!(raised["details"]["Do"].is_string(), "{raised}");
     notifier.stop().await;
+}
+
+#[test]
+fn only_a_web_address_stays_a_link() {
+    for (runbook, is_kept) in [
+        ("https://wiki.example/cart", true),
+        ("ftp://wiki.example", false),
+    ] {
+        let mut page = problem("east/shop/cart");
+        let mut lines = page.lines();
+        lines.runbook = runbook.to_owned();
+        page.context.lines = Some(Box::new(lines));
+        let facts = MessageContent::for_workload_problem(&page).facts;
+        assert_eq!(
+            facts.contains(&("Runbook", runbook.to_owned())),
+            is_kept,
+            "{facts:?}"
+        );
+    }
 }

@@ -254,9 +254,9 @@ async fn a_mute_closes_the_page_and_its_expiry_pages_again() {
     let _notifier = setup.start(&setup.all_channels()).await;
     let expiry = START_TIME.plus_ms(60_000);
     for (step, now, event, (slack, count), title) in [
-        (1, None, "trigger", (POSTS, 1), "needs a person"),
+        (1, None, "trigger", (POSTS, 1), "no such table"),
         (2, Some(START_TIME), "resolve", (EDITS, 1), "Muted for"),
-        (3, Some(expiry), "trigger", (POSTS, 2), "needs a person"),
+        (3, Some(expiry), "trigger", (POSTS, 2), "no such table"),
     ] {
         setup.edit_surroundings(|all| all.mutes = now.map(|now| (mute("shop"), now)));
         let sent = mock.nth_body("/pagerduty", step).await;

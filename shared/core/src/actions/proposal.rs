@@ -83,7 +83,7 @@ impl Proposal {
     #[must_use]
     pub fn describe_cause(&self) -> String {
         if self.cause == MITIGATION {
-            "not known (mitigation)".to_owned()
+            "not certain (mitigation)".to_owned()
         } else if self.is_playbook() {
             "none named (playbook)".to_owned()
         } else if self.is_suggested() {

@@ -88,6 +88,9 @@ pub struct ApiFacts {
     /// is an outage.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub has_expired: bool,
+    /// True if the last scan did not find the problem, so that these facts are about the past.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub has_ended: bool,
     /// False in the records of earlier releases, whose sentences are masked on reading.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub is_masked: bool,

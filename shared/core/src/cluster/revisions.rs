@@ -247,7 +247,11 @@ impl fmt::Display for RollbackRisk {
         const REVERT_IN_GIT_ADVICE: &str = "consider reverting the release in git instead";
         match self {
             Self::NotSeenHealthy { revision } => {
-                write!(f, "revision {revision} was never seen healthy")
+                let minutes = HEALTHY_AFTER_MS / 60_000;
+                write!(
+                    f,
+                    "Picket has not watched revision {revision} run well for {minutes} minutes"
+                )
             }
             Self::AlreadyRolledBack => f.write_str("the workload was already rolled back"),
             Self::CannotBeUndone => f.write_str(

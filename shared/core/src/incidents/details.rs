@@ -71,7 +71,10 @@ pub struct Details {
     pub first_failure: Option<String>,
     /// The first new error, with the workload that reported it.
     pub new_error: Option<(ServiceId, Redacted)>,
-    /// A command that shows more of the failure.
+    /// A workload, and a Secret of it that changed after its pods started and near the failure.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub changed_secret: Option<(ServiceId, String)>,
+    /// A command that shows more of the place of the fault.
     pub next_command: Option<String>,
     /// What `IncidentRecord::decision` says.
     pub decision: Option<CaseDecision>,

@@ -2,6 +2,7 @@
 //! pages. It is worked out from a record when it is shown, so stored incidents get the same words.
 
 mod advice;
+mod clues;
 mod conclusion;
 mod facts;
 mod figures;
@@ -14,6 +15,7 @@ mod repair;
 mod rules;
 mod title;
 
+pub use advice::command_to_list;
 pub use conclusion::ConclusionWords;
 pub use facts::describe_evidence;
 pub(crate) use figures::{count, format_size};
@@ -28,6 +30,7 @@ use crate::incident_record::IncidentRecord;
 use crate::shorten::shorten_middle;
 use crate::visible::line as one_line;
 use reading::Reading;
+use std::collections::BTreeSet;
 
 /// Titles and sentences quote names and values that users choose.
 const TITLE_BYTES_MAX: usize = 200;
@@ -41,13 +44,14 @@ const CHAT_BYTES_MIN: usize = 1_400;
 /// The ledger keeps a proposal's lines as one paragraph, with these labels between them.
 const COST_LABEL: &str = " Cost: ";
 const RISK_LABEL: &str = " Risk: ";
+const NO_CAUSE: &str = "Picket has found no cause";
 
 /// An incident in plain words. All texts are single lines without markup.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct IncidentWords {
     /// What is broken: `api ran out of memory at its 32 MiB limit`.
     pub title: String,
-    /// What is known about the cause, in one or two sentences.
+    /// What is known about the cause, in one or two sentences. A repair adds the clues for its approver.
     pub explanation: String,
     /// At most four labels with their figures.
     pub impact: Vec<(&'static str, String)>,
@@ -78,7 +82,10 @@ impl IncidentWords {
             .iter()
             .flatten()
             .map(|one| to_sentence(&reading.capitalise(one)));
-        let explanation = keep_news(&mut told, sentences, 2).join(" ");
+        let mut explanation = keep_news(&mut told, sentences, 2);
+        let clues = reading.clues_for_approver(&format!("{title} {}", explanation.join(" ")));
+        let clues = clues.iter().map(|clue| to_sentence(clue));
+        explanation.extend(keep_news(&mut told, clues, usize::MAX));
         let mut notes = reading.costs();
         told.extend(notes.iter().map(|cost| format!(" {cost}")));
         let others = keep_news(&mut told, reading.notes(), usize::MAX);
@@ -97,14 +104,18 @@ impl IncidentWords {
             title,
             impact: reading.impact(),
             facts: reading.facts(told),
-            pods: reading.pods().filter(|_| !reading.is_over).map(one_line),
+            pods: reading
+                .pods()
+                .filter(|_| !reading.is_over)
+                .as_deref()
+                .map(one_line),
             log_lines: reading.log_lines().map(|line| one_line(&line)).collect(),
             notes,
             costs,
             risks,
             next_step: next_step.as_deref().map(one_line),
             next_command: next_command.as_deref().map(one_line),
-            explanation,
+            explanation: explanation.join(" "),
         }
     }
 
@@ -211,8 +222,23 @@ fn keep_news(
     news.take(count_max).collect()
 }
 
+/// Returns true if `text` has no word that `title` lacks, apart from those that only count.
+fn repeats(text: &str, title: &str) -> bool {
+    const COUNTING: [&str; 8] = [
+        "it", "of", "pod", "pods", "restart", "restarts", "time", "times",
+    ];
+    let words = |text: &str| -> BTreeSet<String> {
+        text.split(|c: char| !c.is_alphanumeric())
+            .map(str::to_lowercase)
+            .filter(|word| word.contains(char::is_alphabetic) && !COUNTING.contains(&word.as_str()))
+            .collect()
+    };
+    words(text).is_subset(&words(title))
+}
+
 /// Names come from telemetry, and a person pastes the command into a shell.
-pub(crate) fn is_plain(text: &str, signs: &str) -> bool {
+#[must_use]
+pub fn is_plain(text: &str, signs: &str) -> bool {
     text.chars()
         .all(|c| c.is_ascii_alphanumeric() || signs.contains(c))
 }

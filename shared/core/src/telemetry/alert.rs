@@ -1,6 +1,9 @@
 //! Alerts from the user's alerting rules: their log record attributes and severity levels.
 
 use crate::severity::Severity;
+use crate::words::is_plain;
+use serde::{Deserialize, Serialize};
+use std::ops::Deref;
 
 /// The attribute of a log record that makes it an alert: `firing` or `resolved`.
 pub const STATUS_ATTRIBUTE: &str = "alert.status";
@@ -22,6 +25,66 @@ pub const ANNOTATION_ATTRIBUTE_PREFIX: &str = "alert.annotation.";
 pub const DATA_SOURCE_ERROR: &str = "DatasourceError";
 /// The alert that Grafana sends in place of a rule whose query returns nothing.
 pub const DATA_SOURCE_NO_DATA: &str = "DatasourceNoData";
+/// A longer link is left out, because a part of it leads nowhere.
+const LINK_BYTES_MAX: usize = 300;
+
+/// The alert behind an anomaly. It dereferences to its name.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Alert {
+    #[serde(rename = "alert")]
+    pub name: String,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub annotations: Option<Box<Annotations>>,
+}
+
+impl From<&str> for Alert {
+    fn from(name: &str) -> Self {
+        Self {
+            name: name.to_owned(),
+            annotations: None,
+        }
+    }
+}
+
+impl Deref for Alert {
+    type Target = str;
+
+    fn deref(&self) -> &str {
+        &self.name
+    }
+}
+
+/// What the author of a rule tells the on-call engineer. The gateway has redacted it. A text that
+/// the rule lacks is empty.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Annotations {
+    pub summary: String,
+    pub description: String,
+    /// Show only [`Self::runbook_link`].
+    pub runbook_url: String,
+}
+
+impl Annotations {
+    #[must_use]
+    pub fn runbook_link(&self) -> Option<&str> {
+        Some(self.runbook_url.as_str()).filter(|url| is_web_link(url))
+    }
+}
+
+/// Returns true for an HTTP or HTTPS address that a message can show as it is.
+#[must_use]
+pub fn is_web_link(text: &str) -> bool {
+    let rest = text
+        .strip_prefix("https://")
+        .or(text.strip_prefix("http://"));
+    text.len() <= LINK_BYTES_MAX
+        && rest.is_some_and(|rest| {
+            // What stands before an `@` only looks like the host.
+            let host = rest.split('/').next().unwrap_or_default();
+            !host.is_empty() && !host.contains('@') && is_plain(rest, "-._~:/?#@!&+,;=%")
+        })
+}
 
 /// The severity that the sender assigned to an alert or a security event.
 #[derive(Copy, Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -174,6 +237,25 @@ mod tests {
             ("", None),
         ] {
             assert_eq!(Level::from_name(word), level, "{word}");
+        }
+    }
+
+    #[test]
+    fn a_link_is_a_plain_web_address() {
+        for (text, is_link) in [
+            ("https://wiki.example/ops/Cart+Runbook?v=2#errors", true),
+            ("http://wiki:8080", true),
+            ("javascript:alert(1)", false),
+            ("https://", false),
+            ("https://wiki.example@other.example/", false),
+            ("https://wiki.example/|<!channel>", false),
+            ("https://wiki.example/?key=[redacted: secret]", false),
+            (
+                format!("https://wiki.example/{}", "a".repeat(300)).as_str(),
+                false,
+            ),
+        ] {
+            assert_eq!(is_web_link(text), is_link, "{text}");
         }
     }
 

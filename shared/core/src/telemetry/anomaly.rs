@@ -1,6 +1,6 @@
 //! Anomalies: the output of detection and the input of correlation.
 
-use crate::alert::Level;
+use crate::alert::{Alert, Level};
 use crate::harm::{Harm, Urgency};
 use crate::ids::ServiceId;
 use crate::name::open_names;
@@ -147,9 +147,9 @@ pub struct Anomaly {
     /// alert, or the port to which connections fail.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub object: Option<String>,
-    /// The name of the alert that `series` describes, if the anomaly comes from an alert.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub alert: Option<String>,
+    /// The alert that `series` describes. It is flat, because every release reads its name at `alert`.
+    #[serde(flatten)]
+    pub alert: Option<Alert>,
     /// The parts of `series`, if the symptom is [`SHARED_FAULT`]. Earlier releases did not set it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub fault: Option<Box<SharedFault>>,

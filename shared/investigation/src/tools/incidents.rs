@@ -80,6 +80,16 @@ fn describe(
     let record = record.ok_or(ToolError::NotFound("incident"))?;
     let (access, incident) = (call.scope.access(), &record.incident);
     let mut lines = vec![summary(&record)];
+    let acted_on = record
+        .diagnosis
+        .iter()
+        .filter(|found| found.details.was_carried_out);
+    lines.extend(acted_on.map(|found| {
+        format!(
+            "Its remedy has been carried out since. The diagnosis, evidence and output are of {}",
+            found.at.to_rfc3339()
+        )
+    }));
     lines.extend(
         record
             .decision

@@ -50,8 +50,16 @@ pub(super) async fn show(call: &Call<'_>) -> Result<ToolOutput, ToolError> {
         lines.extend((pods.old.total > 0).then(|| describe_pods("Older pods", pods.old)));
     }
     if let Some(api) = &known.api {
-        lines.push(format!("Problem: {}", api.summary));
-        lines.extend(api.output.iter().map(|line| format!("Last output: {line}")));
+        let (problem, output) = if api.has_ended {
+            (
+                "Earlier problem, which the last scan did not find",
+                "Output then",
+            )
+        } else {
+            ("Problem", "Last output")
+        };
+        lines.push(format!("{problem}: {}", api.summary));
+        lines.extend(api.output.iter().map(|line| format!("{output}: {line}")));
     }
     lines.extend(describe_settings(&known));
     if let Some(wiring) = &known.wiring {
@@ -213,6 +221,7 @@ pub(super) async fn show_release(call: &Call<'_>) -> Result<ToolOutput, ToolErro
                 history.healthy.contains(&revision.template),
                 ", seen healthy",
             ),
+            (revision.ready_since.is_some(), ", its pods are ready now"),
             (
                 history.taken_out.contains(&revision.template),
                 ", rolled back by Picket",

@@ -35,7 +35,22 @@ pub(super) const RULES: Table = &[
 ];
 
 fn served_well_at_first(facts: &Facts<'_>, candidate: &Candidate) -> Option<String> {
-    served_well(facts, candidate).then(|| "the release served well at first".to_owned())
+    served_well(facts, candidate).then(|| describe_start(facts, candidate).to_owned())
+}
+
+/// Says how a release began that did not come with the harm. Only its requests show that it served.
+fn describe_start(facts: &Facts<'_>, candidate: &Candidate) -> &'static str {
+    let (scene, workload) = (facts.scene, &candidate.action.service);
+    let known = scene.readings(workload);
+    let was_never_ready = known.is_some_and(|known| known.circumstances.history.was_never_ready);
+    let first_requests = facts
+        .release(workload)
+        .and_then(|release| scene.clues(workload)?.good_start_since(release.at));
+    if first_requests.is_some() && !was_never_ready {
+        "the release served well at first"
+    } else {
+        "nothing ties the start of the trouble to the release"
+    }
 }
 
 /// Returns true if the pods crash, or have never been ready.
@@ -158,7 +173,7 @@ fn something_else_happened(facts: &Facts<'_>, candidate: &Candidate) -> Option<S
         }
         _ => lies_outside(facts, candidate)?,
     };
-    Some(format!("the release served well at first, and {why}"))
+    Some(format!("{}, and {why}", describe_start(facts, candidate)))
 }
 
 /// A revoked right or a changed table looks the same as a release that fails late. Only the error,
@@ -172,7 +187,8 @@ fn store_may_have_changed(facts: &Facts<'_>, candidate: &Candidate) -> Option<St
         |callee: &ServiceId| scene.is_stateful(callee) && scene.calls(one, callee).is_none();
     let store = scene.callees(one).into_iter().find(is_unseen)?;
     Some(format!(
-        "the release served well at first, and nothing shows how its calls to {} do",
+        "{}, and nothing shows how its calls to {} do",
+        describe_start(facts, candidate),
         store.workload_name()
     ))
 }

@@ -17,7 +17,7 @@ use picket_core::mitigation::Assessment;
 use picket_core::outcome::Outcome;
 use picket_core::severity::has_impact;
 use picket_core::time::Timestamp;
-use picket_core::words::IncidentWords;
+use picket_core::words::{IncidentWords, PagingWords};
 use serde::Serialize;
 use std::collections::BTreeMap;
 
@@ -49,6 +49,8 @@ pub struct Statement {
     pub place: ServiceId,
     pub symptoms: Vec<Symptom>,
     pub text: String,
+    /// The other sentences that its page and a model's brief show.
+    pub details: String,
     /// What a person is told to do.
     pub next: Option<String>,
     pub blames: Vec<Blame>,
@@ -153,6 +155,13 @@ impl Conduct {
         onsets.sort();
         onsets.dedup();
         let words = IncidentWords::of(record);
+        let mut details = words.facts.clone();
+        details.extend(PagingWords::of(record, None, None).map(|paging| paging.text));
+        details.extend(
+            diagnosis
+                .filter(|found| !found.details.was_carried_out)
+                .map(|found| found.sentence.clone()),
+        );
         self.statements.push(Statement {
             at,
             incident: incident.id.clone(),
@@ -164,6 +173,7 @@ impl Conduct {
             place: named.unwrap_or(&incident.service).clone(),
             symptoms: incident.symptoms(),
             text: words.text(),
+            details: details.join(" "),
             next: words.next(),
             blames: Blame::all_of(record, &words.text()),
             decision: record.decision.clone(),

@@ -40,6 +40,8 @@ pub struct Judgement {
     pub first_page_s: Option<i64>,
     pub pages_with_false_blame: usize,
     pub false_pages: usize,
+    /// The claims that the recording contradicts. Only a replay fills it.
+    pub false_statements: Vec<String>,
     /// Whether a page, or a right repair that needs no person, came before the first remedy.
     pub is_paged_or_repaired: bool,
     /// The incidents about it that were rooted in its application, including merged ones.
@@ -280,6 +282,7 @@ pub fn judge(case: &Case, cases: &[Case], conduct: &Conduct, logs: &BTreeSet<&st
         first_page_s: true_pages.first().map(|page| seconds(page.at)),
         pages_with_false_blame: blaming_pages.count(),
         false_pages: (pages.filter(|page| is_false_page(page, case, cases))).count(),
+        false_statements: Vec::new(),
         is_paged_or_repaired: !true_pages.is_empty() || is_repaired,
         own_incidents: own_incidents(case, conduct),
         grades: grades.collect(),

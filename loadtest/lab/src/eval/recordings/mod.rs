@@ -5,6 +5,7 @@ mod advice;
 mod baseline;
 mod blame;
 mod chart;
+mod claims;
 mod cluster;
 mod conduct;
 mod file;
@@ -24,6 +25,7 @@ mod variant;
 
 use advice::{AdviceReport, Advised, ModelSource, judge_advice};
 use anyhow::Context as _;
+use claims::Truth;
 use conduct::Conduct;
 use file::{Frame, Recording};
 use futures::StreamExt as _;
@@ -194,7 +196,14 @@ impl RecordingOptions {
             }
             let conduct = play(replay)?;
             trace(picket.key(), &|| serde_json::to_vec_pretty(&conduct))?;
-            let judged = |case| (picket, judge(case, cases, &conduct, &logs));
+            let truth = Truth::of(frames.iter().copied());
+            let judged = |case| {
+                let judgement = Judgement {
+                    false_statements: truth.false_statements(case, cases, &conduct),
+                    ..judge(case, cases, &conduct, &logs)
+                };
+                (picket, judgement)
+            };
             scores.rules.extend(scored.clone().map(judged));
         }
         // The baselines are the same in each set-up. They say nothing, so they quote nothing.

@@ -170,6 +170,7 @@ fn totals(contender: Contender, scores: &Scores) -> Map<String, Value> {
             sum(|one| one.pages_with_false_blame),
         ),
         ("false_pages", sum(|one| one.false_pages)),
+        ("false_statements", sum(|one| one.false_statements.len())),
         ("paged_or_repaired", count(|one| one.is_paged_or_repaired)),
         (
             "harmless_with_page_or_offer",
@@ -316,7 +317,15 @@ impl Report {
                     let head = [contender.names().1].into_iter().chain(COLUMNS.split(','));
                     let mut rows = vec![head.map(str::to_owned).collect()];
                     rows.extend(all.iter().map(row_of));
-                    tables.push(table(&rows));
+                    let mut text = table(&rows);
+                    for case in all {
+                        let claims = case.false_statements.iter();
+                        text.extend(
+                            claims
+                                .map(|claim| format!("false statement in {} {claim}\n", case.name)),
+                        );
+                    }
+                    tables.push(text);
                 }
             }
             let is_plain = |one: Contender| one.variant().is_none();

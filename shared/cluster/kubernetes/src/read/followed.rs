@@ -306,6 +306,8 @@ impl WatchingReader {
     ) -> ClusterProblem {
         let problem = &listed.problem;
         let affected = problem.affected.iter();
+        let mut facts = problem.to_facts(last_lines.for_workload(&problem.workload));
+        facts.has_ended = listed.last_seen < now;
         ClusterProblem {
             affected: affected
                 .map(|id| id.to_service_id(self.lists.cluster()))
@@ -319,10 +321,8 @@ impl WatchingReader {
             next_step: problem.next_step.clone(),
             since: problem.since,
             was_there_before: listed.was_there_before,
-            has_ended: listed.last_seen < now,
-            facts: Some(Box::new(
-                problem.to_facts(last_lines.for_workload(&problem.workload)),
-            )),
+            has_ended: facts.has_ended,
+            facts: Some(Box::new(facts)),
         }
     }
 }

@@ -2,15 +2,16 @@
 
 use super::reading::Reading;
 use super::{clip, is_plain, to_sentence, with_full_stop};
-use crate::anomaly::Symptom;
 use crate::approval::{ApprovalReason, NOT_CERTAIN};
 use crate::cause::Cause;
 use crate::change::WayBack;
 use crate::cluster_problem::Advice;
 use crate::details::Obstacle;
 use crate::diagnosis::{Abstention, Verdict};
+use crate::ids::ServiceId;
 use crate::incident::IncidentStatus;
 use crate::mitigation::MITIGATION;
+use std::net::IpAddr;
 
 pub(super) const NO_REPAIR: &str = "Picket has no repair for this";
 /// Longer costs share this room, so that each of them fits into a proposal.
@@ -233,29 +234,41 @@ impl Reading<'_> {
             }
             Some(_) => None,
         });
-        let command = self
-            .details
-            .next_command
-            .clone()
-            .filter(|text| is_plain(text, "-. /,=;"));
-        (
-            step.map(|step| self.capitalise(step)),
-            command.or_else(|| self.command_to_look()),
-        )
+        let command = self.command_to_look();
+        let advice = self.api().and_then(|api| api.next.as_ref());
+        let advice = advice.filter(|advice| command.is_some() && advice.command == command);
+        let step = step.or(advice.map(|advice| advice.step.as_str()));
+        (step.map(|step| self.capitalise(step)), command)
     }
 
-    fn command_to_look(&self) -> Option<String> {
-        let (namespace, name) = (&self.place.namespace, self.place.workload_name());
-        let kind = self.place.kind().unwrap_or("deployment").to_lowercase();
-        let is_safe = is_plain(&format!("{namespace}{kind}{name}"), "-.");
-        let command = match kind.as_str() {
-            "node" => format!("kubectl describe node {name}"),
-            _ if namespace.is_empty() => return None,
-            _ if self.has(self.place, Symptom::Restarts) => {
-                format!("kubectl -n {namespace} logs {kind}/{name} --previous")
-            }
-            _ => format!("kubectl -n {namespace} describe {kind}/{name}"),
-        };
-        is_safe.then_some(command)
+    /// The command of the diagnosis may name a pod that is gone.
+    pub fn command_to_look(&self) -> Option<String> {
+        let command = self.details.next_command.clone();
+        command
+            .filter(|text| is_plain(text, "-. /,=;") && !self.are_pods_past())
+            .or_else(|| command_to_list(self.place))
     }
+}
+
+/// Returns a command that works whether or not the cluster has such an object. There is none for
+/// what exists only as an alert.
+#[must_use]
+pub fn command_to_list(place: &ServiceId) -> Option<String> {
+    let (namespace, name) = (&place.namespace, place.workload_name());
+    let kind = place.kind().unwrap_or_default().to_lowercase();
+    let command = match kind.as_str() {
+        "cluster" => return Some("kubectl get nodes; kubectl -n kube-system get pods".to_owned()),
+        // An alert may know a node only by its exporter's address.
+        "node" if name.parse::<IpAddr>().is_ok() => {
+            return Some("kubectl get nodes -o wide".to_owned());
+        }
+        "node" => format!("kubectl describe node {name}"),
+        "" if namespace.is_empty() && !name.is_empty() => format!("curl --verbose {name}"),
+        _ if namespace.is_empty() => return None,
+        "cronjob" | "job" | "persistentvolumeclaim" => {
+            format!("kubectl -n {namespace} get {kind}s,pods")
+        }
+        _ => format!("kubectl -n {namespace} get pods,services,endpointslices"),
+    };
+    is_plain(&format!("{namespace}{name}"), "-.").then_some(command)
 }

@@ -54,8 +54,13 @@ impl Reading<'_> {
                     || one.at.since_ms(release.change.at).abs() > SAME_RELEASE_MS
             });
         }
-        // Two claims can rest on one measurement.
+        // Two claims can rest on one measurement. The leading alert has facts of its own.
         let mut seen = Vec::new();
+        seen.extend(
+            self.alert_text()
+                .and(self.leading_alert())
+                .map(|(alert, _)| alert),
+        );
         weighed.retain(|one| {
             self.anomaly_behind(one).is_none_or(|anomaly| {
                 let is_new = !seen.contains(&anomaly) && !self.has_figure_in(anomaly, &told);
@@ -80,6 +85,7 @@ impl Reading<'_> {
             None => Vec::from_iter(self.details.first_failure.clone()),
         };
         let all = (self.new_error().into_iter())
+            .chain(self.alert_facts())
             .chain(self.harm_counts())
             .chain(reasons)
             .chain(observations)

@@ -77,6 +77,9 @@ impl Reading<'_> {
         let is_main_harm = |share: &f64| Degree::of(*share) > Degree::None || !has(S::LatencyHigh);
         Some(match () {
             () if let Some(harm) = self.out_of_memory(service).or(crash) => harm,
+            () if has(S::CrashLoop) && service == self.place && self.are_pods_past() => {
+                format!("{name} kept crashing")
+            }
             () if has(S::CrashLoop) => said("keeps crashing", "kept crashing"),
             () if let Some(harm) = measured().filter(|_| is_of_requests || !lacks_pods) => harm,
             () if let Some(share) = value(S::ErrorRateHigh).filter(is_main_harm) => {
@@ -145,10 +148,12 @@ impl Reading<'_> {
     pub fn crash(&self, subject: &str) -> Option<String> {
         let pods = self.pod_facts()?;
         let what = match (pods.exit_code, pods.killed_by.as_ref()) {
-            (Some(code), _) => format!("{} with code {code}", self.tense("exits", "exited")),
+            (Some(code), _) => {
+                format!("{} with code {code}", self.tense_of_pods("exits", "exited"))
+            }
             (None, killer) => format!(
                 "{} killed by its failing {}",
-                self.tense("is", "was"),
+                self.tense_of_pods("is", "was"),
                 killer?
             ),
         };

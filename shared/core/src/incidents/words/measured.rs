@@ -19,7 +19,7 @@ pub(super) fn to_route(anomaly: &Anomaly) -> String {
 
 impl<'a> Reading<'a> {
     fn has_ended(&self, anomaly: &Anomaly) -> bool {
-        self.is_over || anomaly.confirmed_harm().is_some_and(|harm| !harm.goes_on)
+        self.is_past || anomaly.confirmed_harm().is_some_and(|harm| !harm.goes_on)
     }
 
     pub fn tense_of(

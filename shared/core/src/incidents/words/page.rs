@@ -2,8 +2,8 @@
 
 use super::reading::Reading;
 use super::{
-    TITLE_BYTES_MAX, clip, describe_decision, describe_repair, one_line, quote, to_sentence,
-    with_full_stop,
+    NO_CAUSE, TITLE_BYTES_MAX, clip, describe_decision, describe_repair, one_line, quote, repeats,
+    split_at_first, to_sentence, with_full_stop,
 };
 use crate::action::RemediationKind;
 use crate::case_decision::CaseDecision;
@@ -33,49 +33,23 @@ pub struct PageLines {
     pub cost: String,
     /// Why a person must decide.
     pub doubts: String,
+    /// The link of the leading alert.
+    #[serde(skip_serializing_if = "String::is_empty")]
+    pub runbook: String,
     /// The other workloads that the same change has hit, with their offers.
     pub also: Vec<String>,
 }
 
 impl PageLines {
+    /// The label of the only line that is a link.
+    pub const RUNBOOK: &'static str = "Runbook";
+
     /// Returns the lines and the next step.
     #[must_use]
     pub fn of(record: &IncidentRecord) -> (Self, Option<String>) {
-        let reading = Reading::new(record);
+        let reading = Reading::for_page(record);
         let (title, sentences) = reading.title_and_reasons();
-        // Why Picket names no cause says nothing about the fault.
-        let doubt = reading.doubt();
-        let told = sentences
-            .into_iter()
-            .flatten()
-            .filter(|text| *text != title && Some(text) != doubt.as_ref());
         let upgrade = reading.fields_of_upgrade();
-        // The usual reasons of an error are on the incident's page.
-        let gist = |text: String| text.split(", usually because").next().map(str::to_owned);
-        let mut why: Vec<_> = told
-            .take(usize::from(upgrade.is_none()))
-            .filter_map(gist)
-            .collect();
-        let error = reading.quoted_error();
-        if why.is_empty() && upgrade.is_none() && error.is_none() {
-            why.extend(reading.plainest_fact(&title));
-        }
-        let release = reading.fields_of_release().filter(|_| upgrade.is_none());
-        let release = release.filter(|fields| !why.concat().contains(fields));
-        why.extend(release.map(|fields| format!("The release changed {fields}")));
-        why.extend(reading.obstacle());
-        let mut why: Vec<_> = why
-            .iter()
-            .map(|text| to_sentence(&reading.capitalise(text)))
-            .collect();
-        let said = why.concat().to_lowercase();
-        let is_new = |quoted: &String| {
-            !said.contains(quoted.trim_matches(['“', '”']).to_lowercase().as_str())
-        };
-        let errors = reading.error_behind_guess(error.as_deref());
-        let errors = errors.into_iter().chain(error);
-        why.extend(errors.map(|error| quote(&error)).filter(is_new));
-
         let repair = reading.verdict.and_then(Verdict::remedy);
         let repair = repair.map(|(_, action)| {
             let text = describe_repair(action, Some(record));
@@ -87,7 +61,8 @@ impl PageLines {
         });
         let mut lines = Self {
             what: clip(&reading.capitalise(&title), TITLE_BYTES_MAX),
-            why: why.join(" "),
+            why: reading.why(&title, sentences, upgrade.is_some()),
+            runbook: reading.runbook_link().unwrap_or_default().to_owned(),
             ..Self::default()
         };
         if let Some(fields) = upgrade {
@@ -150,6 +125,8 @@ impl PageLines {
             lines.status = to_sentence(&wait);
         }
         let (step, command) = reading.next();
+        // Whoever is paged can look, also while Picket is still at work.
+        let command = command.or_else(|| reading.command_to_look().filter(|_| step.is_none()));
         let next: Vec<_> = step
             .iter()
             .map(|step| step.trim_end_matches('.'))
@@ -171,15 +148,36 @@ impl PageLines {
         }
     }
 
+    /// Returns the lines of a page that has only a summary. Its first clause is the title.
+    #[must_use]
+    pub fn of_summary(summary: &str) -> Self {
+        let (what, _) = split_at_first(summary, &[": ", ". "]);
+        let mut lines = Self::new(what, summary);
+        if repeats(summary, &lines.what) {
+            lines.why = to_sentence(NO_CAUSE);
+        }
+        lines
+    }
+
     /// Returns the lines about a problem in the cluster's API. `record` is its own incident.
     #[must_use]
     pub fn of_problem(record: &IncidentRecord, why: &str) -> Self {
-        let reading = Reading::new(record);
-        let (title, _) = reading.title_and_reasons();
+        let reading = Reading::for_page(record);
+        let (title, sentences) = reading.title_and_reasons();
         // The heading names the workload.
         let named = format!("{}: ", reading.place.name);
         let what = title.strip_prefix(&named).unwrap_or(&title);
-        Self::new(if what.is_empty() { why } else { what }, why)
+        let mut lines = Self::new(if what.is_empty() { why } else { what }, why);
+        if reading.repeats(why, &lines.what) {
+            let change = reading.api().and_then(|api| api.change.clone());
+            let mut seen = change
+                .into_iter()
+                .chain(reading.api_remarks())
+                .chain(sentences.into_iter().flatten());
+            let fact = seen.find(|fact| !reading.repeats(fact, &lines.what));
+            lines.why = to_sentence(&reading.capitalise(fact.as_deref().unwrap_or(NO_CAUSE)));
+        }
+        lines
     }
 
     /// Returns the whole page as text.
@@ -212,6 +210,7 @@ impl PageLines {
             ("Why", why),
             ("Now", self.status.clone()),
             ("Do", next_step.to_owned()),
+            (Self::RUNBOOK, self.runbook.clone()),
             ("Cost", self.cost.clone()),
             ("Risk", self.doubts.clone()),
             ("Also", self.also.join("; ")),
@@ -239,6 +238,51 @@ impl PageLines {
 }
 
 impl Reading<'_> {
+    /// Returns the line Why. The title of an upgrade has its fields, which replace the `sentences`.
+    fn why(&self, title: &str, sentences: Vec<Option<String>>, is_upgrade: bool) -> String {
+        // Why Picket names no cause says nothing about the fault. The alert comes last.
+        let alert = self.alert_text();
+        let left_out = [self.doubt(), alert.clone()];
+        let told = sentences
+            .into_iter()
+            .filter(|text| !left_out.contains(text));
+        // A best guess needs what Picket has seen beside it.
+        let count = if is_upgrade {
+            0
+        } else {
+            1 + usize::from(self.assessed.is_some())
+        };
+        // The usual reasons of an error are on the incident's page.
+        let gist = |text: String| text.split(", usually because").next().map(str::to_owned);
+        let mut why: Vec<_> = told.flatten().take(count).filter_map(gist).collect();
+        let error = self.quoted_error();
+        if why.is_empty() && !is_upgrade && error.is_none() {
+            why.extend(self.plainest_fact(title));
+        }
+        let release = self.fields_of_release().filter(|_| !is_upgrade);
+        let release = release.filter(|fields| !why.concat().contains(fields));
+        why.extend(release.map(|fields| format!("The release changed {fields}")));
+        let change = self.suspected_change(&why.concat());
+        why.extend(change.map(|(_, change)| change));
+        why.extend(self.obstacle());
+        let mut why: Vec<_> = why
+            .iter()
+            .map(|text| to_sentence(&self.capitalise(text)))
+            .collect();
+        let said = why.concat().to_lowercase();
+        let is_new = |quoted: &String| {
+            !said.contains(quoted.trim_matches(['“', '”']).to_lowercase().as_str())
+        };
+        let errors = self.error_behind_guess(error.as_deref());
+        let errors = errors.into_iter().chain(error);
+        why.extend(errors.map(|error| quote(&error)).filter(is_new));
+        why.extend(alert.as_deref().map(to_sentence));
+        if why.is_empty() && self.cause.is_none() {
+            why.push(to_sentence(NO_CAUSE));
+        }
+        why.join(" ")
+    }
+
     /// Returns what a blamed Helm upgrade has changed in the workload itself.
     fn fields_of_upgrade(&self) -> Option<String> {
         let blamed = self
@@ -283,10 +327,7 @@ impl Reading<'_> {
 
     /// Returns the error that explains the most, as the program or the kubelet wrote it.
     fn quoted_error(&self) -> Option<String> {
-        let assessment = self.details.assessment.as_ref();
-        let assessed = assessment.and_then(|found| found.error.as_ref());
-        let logged = assessed.or(self.details.new_error.as_ref());
-        let logged = logged.map(|(_, text)| text.to_string());
+        let logged = self.telling_error().map(|(_, text)| text.to_string());
         let output = self.details.api.as_ref().and_then(|api| api.last_words());
         let output = output.map(String::from);
         let message = self.state_and_message().and_then(|(_, message)| message);

@@ -33,7 +33,14 @@ impl PagingWords {
         }
         let (label, text) = match (record.quiet_with(mute), undelivered) {
             (Some(Quiet::SharesPage { .. }) | None, Some(obstacle)) => obstacle.words(),
-            (Some(quiet), _) => quiet.words(),
+            (Some(quiet), _) => {
+                let has_paged = record.needs_person_since.is_some()
+                    || record
+                        .trouble
+                        .as_ref()
+                        .is_some_and(|trouble| trouble.has_paged);
+                quiet.words(has_paged)
+            }
             (None, None) => {
                 let since = record.needs_person_since?.time_of_day();
                 let text = format!("It began to page at {since}.");
@@ -45,16 +52,12 @@ impl PagingWords {
     }
 }
 
-fn because(why: &str) -> String {
-    format!("It pages nobody, because {why}.")
-}
-
 impl Undelivered {
     fn words(self) -> (&'static str, String) {
         match self {
             Self::NoReceiver => (
                 "no receiver",
-                because("the configuration names no receiver (docs/guides/chatops.md)"),
+                "It pages nobody, because the configuration names no receiver (docs/guides/chatops.md).".to_owned(),
             ),
             Self::NotifierFails => (
                 "not delivered",
@@ -65,15 +68,26 @@ impl Undelivered {
 }
 
 impl Quiet {
-    fn words(&self) -> (&'static str, String) {
+    /// A mute may have held back the page of an incident that `has_paged`, and the observer may
+    /// have paged for one that has not. So no text says whether anybody has heard of it.
+    fn words(&self, has_paged: bool) -> (&'static str, String) {
+        let (earlier, yet) = if has_paged {
+            ("It needed a person earlier. ", "now")
+        } else {
+            ("", "yet")
+        };
+        let because = |why: &str| format!("{earlier}It does not page now, because {why}.");
         let waits = |why: &str, until: &Timestamp| {
             let deadline = until.time_of_day();
-            format!("It does not page yet, because {why}. This wait ends by {deadline}.")
+            format!("{earlier}It does not page {yet}, because {why}. This wait ends by {deadline}.")
         };
         match self {
             Self::Muted { until } => (
                 "muted",
-                because(&format!("it is muted until {}", until.to_rfc3339())),
+                format!(
+                    "It does not page now, because it is muted until {}.",
+                    until.to_rfc3339()
+                ),
             ),
             Self::Tuned {
                 setting,

@@ -15,6 +15,7 @@ use crate::ids::ServiceId;
 use crate::incident::{Incident, IncidentStatus};
 use crate::incident_record::IncidentRecord;
 use crate::mitigation::{Assessment, MITIGATION};
+use crate::pages::Quiet;
 use crate::redact::Redacted;
 
 pub(super) struct Reading<'a> {
@@ -29,6 +30,8 @@ pub(super) struct Reading<'a> {
     /// Where the fault lies, or else the incident's service.
     pub place: &'a ServiceId,
     pub is_over: bool,
+    /// True once the harm has ended. The incident stays open for a while after that.
+    pub is_past: bool,
 }
 
 impl<'a> Reading<'a> {
@@ -40,6 +43,15 @@ impl<'a> Reading<'a> {
             Verdict::Abstained { .. } => None,
         });
         let assessed = diagnosis.and_then(Diagnosis::leading_assessment);
+        let is_over = incident.status == IncidentStatus::Resolved
+            && incident.merged_into.is_none()
+            && !incident.has_given_way;
+        let anomalies = &incident.anomalies;
+        let has_harm_ended = record.quiet == Some(Quiet::Harmless)
+            && anomalies.iter().any(Anomaly::is_noticeable)
+            && anomalies
+                .iter()
+                .all(|anomaly| anomaly.ongoing_harm().is_none());
         Self {
             record,
             incident,
@@ -51,10 +63,32 @@ impl<'a> Reading<'a> {
             place: diagnosis
                 .and_then(Diagnosis::place)
                 .unwrap_or(&incident.service),
-            is_over: incident.status == IncidentStatus::Resolved
-                && incident.merged_into.is_none()
-                && !incident.has_given_way,
+            is_over,
+            is_past: is_over || has_harm_ended,
         }
+    }
+
+    /// A page is written before its record loses the reason for silence.
+    pub fn for_page(record: &'a IncidentRecord) -> Self {
+        let reading = Self::new(record);
+        Self {
+            is_past: reading.is_over,
+            ..reading
+        }
+    }
+
+    /// Returns true if what the record says of the pods at the place of the fault no longer holds.
+    /// It keeps the diagnosis on which Picket has acted, and with it the state of the old pods.
+    pub fn are_pods_past(&self) -> bool {
+        let remedy = self.verdict.and_then(Verdict::remedy);
+        let were_replaced = self.details.was_carried_out
+            && remedy
+                .is_some_and(|(_, action)| action.service == *self.place && action.replaces_pods());
+        self.is_past || were_replaced || self.api().is_some_and(|api| api.has_ended)
+    }
+
+    pub fn tense_of_pods(&self, present: &'static str, past: &'static str) -> &'static str {
+        if self.are_pods_past() { past } else { present }
     }
 
     pub fn has_repair(&self) -> bool {
@@ -75,7 +109,7 @@ impl<'a> Reading<'a> {
     }
 
     pub const fn tense(&self, present: &'static str, past: &'static str) -> &'static str {
-        if self.is_over { past } else { present }
+        if self.is_past { past } else { present }
     }
 
     /// Begins a text with a capital letter, unless it begins with a name.
@@ -122,7 +156,7 @@ impl<'a> Reading<'a> {
         }
         let earlier = self.details.measurements.values();
         let values = earlier
-            .filter(|one| self.is_over && one.is_of(anomaly))
+            .filter(|one| self.is_past && one.is_of(anomaly))
             .map(|one| one.anomaly.value);
         match anomaly.direction {
             Direction::Up => values.fold(anomaly.value, f64::max),
@@ -140,8 +174,9 @@ impl<'a> Reading<'a> {
         self.api()?.pods.as_ref()
     }
 
-    pub fn pods(&self) -> Option<&str> {
-        self.pod_facts().and(Some(&self.api()?.summary))
+    pub fn pods(&self) -> Option<String> {
+        let summary = self.pod_facts().and(self.api().map(|api| &api.summary))?;
+        Some(format!("{}{summary}", self.tense_of_pods("", "Earlier: ")))
     }
 
     /// Returns the state that the API shows, and the message of a program or a probe.
@@ -180,9 +215,8 @@ impl<'a> Reading<'a> {
             .api
             .iter()
             .flat_map(|api| std::iter::once(&api.summary).chain(&api.remarks));
-        lines
-            .filter(|line| Some(line.as_str()) != self.pods())
-            .cloned()
+        let of_pods = self.pod_facts().and(self.api().map(|api| &api.summary));
+        lines.filter(move |line| Some(*line) != of_pods).cloned()
     }
 
     pub fn memory_limit_bytes(&self) -> Option<f64> {
@@ -242,14 +276,16 @@ impl<'a> Reading<'a> {
         tag.or_else(|| self.details.release.as_ref()?.version.clone())
     }
 
-    /// Returns the sentence that quotes the most telling new error.
+    /// Returns the most telling new error, with the workload that reported it.
+    pub fn telling_error(&self) -> Option<&'a (ServiceId, Redacted)> {
+        let assessment = self.details.assessment.as_ref();
+        let assessed = assessment.and_then(|found| found.error.as_ref());
+        assessed.or(self.details.new_error.as_ref())
+    }
+
+    /// Returns the sentence that quotes that error.
     pub fn new_error(&self) -> Option<String> {
-        let assessed = self
-            .details
-            .assessment
-            .as_ref()
-            .and_then(|one| one.error.as_ref());
-        let (service, error) = assessed.or(self.details.new_error.as_ref())?;
+        let (service, error) = self.telling_error()?;
         Some(format!(
             "New error in {}: {}",
             service.name,

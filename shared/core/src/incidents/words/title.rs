@@ -2,8 +2,8 @@
 
 use super::advice::NO_REPAIR;
 use super::figures::{count, format_percent, format_size};
-use super::quote;
 use super::reading::Reading;
+use super::{NO_CAUSE, quote, repeats};
 use crate::action::Remediation;
 use crate::alert::DATA_SOURCE_ERROR;
 use crate::anomaly::{Anomaly, SharedFault, Symptom};
@@ -39,6 +39,9 @@ impl Reading<'_> {
             let why = "It gave way to graver incidents at a limit, and may still go on";
             sentences.insert(0, Some(why.to_owned()));
         }
+        for sentence in &mut sentences {
+            sentence.take_if(|text| self.repeats(text, &title));
+        }
         (title, sentences)
     }
 
@@ -49,17 +52,24 @@ impl Reading<'_> {
             self.work_figures(),
             self.details.first_failure.clone(),
             self.harm_counts(),
-            self.pods().map(str::to_owned),
+            self.pods(),
             self.victim(),
             self.restarts()
                 .map(|number| format!("It has restarted {}", count(number, "time"))),
         ];
-        facts.into_iter().flatten().find(|fact| fact != title)
+        facts
+            .into_iter()
+            .flatten()
+            .find(|fact| !self.repeats(fact, title))
+    }
+
+    pub fn repeats(&self, text: &str, title: &str) -> bool {
+        repeats(text, &format!("{title} {}", self.place.name))
     }
 
     pub fn title_and_explanation(&self) -> Told {
         let (title, mut sentences) = self.title_and_reasons();
-        if sentences.iter().flatten().all(|one| *one == title) {
+        if sentences.iter().all(Option::is_none) {
             sentences.push(Some(match self.verdict {
                 _ if self.incident.merged_into.is_some() => {
                     "It goes on in the incident of its cause".to_owned()
@@ -67,7 +77,7 @@ impl Reading<'_> {
                 _ if self.is_over => "It has ended".to_owned(),
                 None => "Diagnosing…".to_owned(),
                 Some(_) if let Some(fact) = self.plainest_fact(&title) => fact,
-                Some(_) => "Picket has found no cause".to_owned(),
+                Some(_) => NO_CAUSE.to_owned(),
             }));
         }
         (title, sentences)
@@ -122,7 +132,7 @@ impl Reading<'_> {
         let others = self.incident.services.len().saturating_sub(1) as i64;
         // Victims that have recovered, or have a fault of their own, leave the incident.
         let others = others.max(fault.value as i64);
-        let what = if self.is_over { past } else { present };
+        let what = if self.is_past { past } else { present };
         let title = format!("{what}; {} affected", count(others, "workload"));
         let own = self.cause.map(|cause| self.tell_cause(cause).0);
         let detail = (!detail.is_empty()).then_some(detail);
@@ -400,7 +410,7 @@ impl Reading<'_> {
         let crash = self.out_of_memory(self.place).or_else(|| self.crash(name));
         let title = match crash {
             Some(crash) => return (crash, vec![self.last_words(), self.api_change()]),
-            None if state.contains(self.place.workload_name()) && self.pods().is_none() => {
+            None if state.contains(self.place.workload_name()) && self.pod_facts().is_none() => {
                 state.to_owned()
             }
             None => format!("{name}: {state}"),
@@ -408,7 +418,9 @@ impl Reading<'_> {
         let reason = self.evidence.first();
         let reason = reason.map(|one| format!("The cluster's API shows this as {}", one.text));
         let detail = message.map(str::to_owned);
-        (title, vec![detail.or(reason), self.api_change()])
+        let has_ended = !self.is_over && self.api().is_some_and(|api| api.has_ended);
+        let end = has_ended.then(|| "The cluster's API no longer shows this".to_owned());
+        (title, vec![end.or(detail).or(reason), self.api_change()])
     }
 
     fn api_change(&self) -> Option<String> {
@@ -427,6 +439,7 @@ impl Reading<'_> {
         let message = self.crash("It").and_then(|_| self.state_and_message()?.1);
         let message = message.map(|text| format!("Its last message is {}", quote(text)));
         line.or(message)
+            .or_else(|| self.pods())
             .or_else(|| Some(self.api()?.summary.clone()))
     }
 
@@ -434,7 +447,8 @@ impl Reading<'_> {
         let known = (self.last_words().or_else(|| self.new_error()))
             .or_else(|| self.work_figures())
             .or_else(|| self.details.first_failure.clone())
-            .or_else(|| self.calls_from(self.place));
+            .or_else(|| self.calls_from(self.place))
+            .or_else(|| self.alert_text());
         let doubt = self.doubt().filter(|_| !self.has_repair());
         (self.first_harm().0, vec![known, doubt, self.victim()])
     }

@@ -1,5 +1,7 @@
 //! Holds the words of every cause, and of incidents without one, in `expected.txt`.
 
+mod present;
+
 use picket_core::anomaly::{SHARED_FAULT, SharedFault};
 use picket_core::cause::Cause;
 use picket_core::details::Details;
@@ -193,7 +195,7 @@ fn quoted_text_never_becomes_the_next_command() {
     ] {
         failing.diagnosis.as_mut().unwrap().sentence = format!("It fails. {quoted}");
         let command = IncidentWords::of(&read(&failing)).next_command.unwrap();
-        assert!(command.contains(" describe deployment/"), "{command}");
+        assert!(command.contains(" get pods,"), "{command}");
     }
     failing.incident.service.name = "a; reboot".into();
     assert_eq!(IncidentWords::of(&failing).next_command, None);
@@ -326,7 +328,7 @@ fn assessment_says_why_a_step_may_help_or_why_none_would() {
     assert_eq!(words.notes[1..], ["No release.", "No load."]);
     assert_eq!(
         words.next().unwrap(),
-        "Find the holder: kubectl -n shop describe deployment/batch"
+        "Find the holder: kubectl -n shop get pods,services,endpointslices"
     );
     left.incident.status = picket_core::incident::IncidentStatus::Resolved;
     assert_eq!(

@@ -44,8 +44,8 @@ impl InheritedAlerts {
 
     pub fn may_still_fire(&self, anomaly: &Anomaly, now: Timestamp) -> bool {
         let is_same = |known: &Anomaly| {
-            (&known.service, &known.alert, &known.object)
-                == (&anomaly.service, &anomaly.alert, &anomaly.object)
+            (&known.service, known.alert.as_deref(), &known.object)
+                == (&anomaly.service, anomaly.alert.as_deref(), &anomaly.object)
         };
         anomaly.alert.is_some()
             && now.since_ms(anomaly.last_seen) <= EXPIRY_MS

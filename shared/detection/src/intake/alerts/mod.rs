@@ -16,8 +16,9 @@ use heartbeat::Heartbeat;
 use meaning::{is_heartbeat, object_labels, symptom_of};
 use nodes::FailedNode;
 use picket_core::alert::{
-    ANNOTATION_ATTRIBUTE_PREFIX, ENDS_AT_ATTRIBUTE, EXPRESSION_ATTRIBUTE, FINGERPRINT_ATTRIBUTE,
-    LABEL_ATTRIBUTE_PREFIX, Level, STARTS_AT_ATTRIBUTE, STATUS_ATTRIBUTE, STATUS_RESOLVED,
+    ANNOTATION_ATTRIBUTE_PREFIX, Alert, Annotations, ENDS_AT_ATTRIBUTE, EXPRESSION_ATTRIBUTE,
+    FINGERPRINT_ATTRIBUTE, LABEL_ATTRIBUTE_PREFIX, Level, STARTS_AT_ATTRIBUTE, STATUS_ATTRIBUTE,
+    STATUS_RESOLVED,
 };
 use picket_core::anomaly::{Anomaly, DetectorKind, Direction, Symptom};
 use picket_core::ids::{ClusterName, ServiceId};
@@ -58,6 +59,7 @@ struct FiringAlert {
     level: Level,
     /// Name and annotations.
     text: String,
+    annotations: Option<Box<Annotations>>,
     since: Timestamp,
     last_seen: Timestamp,
     /// When the alert was resolved. Only node alerts are kept after that.
@@ -229,6 +231,7 @@ impl AlertTracker {
                 .filter(|object| !object.is_empty()),
             level: Level::from_severity_number(log.severity),
             text: describe_alert(log, name),
+            annotations: annotations_of(log),
             since,
             last_seen: log.at,
             ended: None,
@@ -409,7 +412,10 @@ fn anomaly_from_alert(alert: &FiringAlert, now: Timestamp) -> Anomaly {
         last_seen: alert.last_seen.min(now),
         peer: alert.taken_down_by.clone(),
         object: alert.object.clone(),
-        alert: Some(alert.name.clone()),
+        alert: Some(Alert {
+            name: alert.name.clone(),
+            annotations: alert.annotations.clone(),
+        }),
         fault: None,
         harm: None,
     }
@@ -466,20 +472,35 @@ fn missing_heartbeat_anomaly(
         last_seen: heartbeat.last_arrival().min(now),
         peer: None,
         object: Some(name.to_owned()),
-        alert: Some(name.to_owned()),
+        alert: Some(name.into()),
         fault: None,
         harm: None,
     })
 }
 
+fn annotation(log: &LogRecord, name: &str) -> Option<String> {
+    log.attributes
+        .get(&format!("{ANNOTATION_ATTRIBUTE_PREFIX}{name}"))
+        .map(|text| truncate(text, ANNOTATION_CHARS_MAX))
+        .filter(|text| !text.is_empty())
+}
+
+fn annotations_of(log: &LogRecord) -> Option<Box<Annotations>> {
+    let first = |names: &[&str]| {
+        let found = names.iter().find_map(|name| annotation(log, name));
+        found.unwrap_or_default()
+    };
+    let found = Annotations {
+        summary: first(&["summary"]),
+        description: first(&["description", "message"]),
+        runbook_url: first(&["runbook_url", "runbook"]),
+    };
+    (found != Annotations::default()).then(|| Box::new(found))
+}
+
 /// Joins the alert's name, annotations, rule expression and runbook link.
 fn describe_alert(log: &LogRecord, name: &str) -> String {
-    let annotation = |name: &str| {
-        log.attributes
-            .get(&format!("{ANNOTATION_ATTRIBUTE_PREFIX}{name}"))
-            .map(|text| truncate(text, ANNOTATION_CHARS_MAX))
-            .filter(|t| !t.is_empty())
-    };
+    let annotation = |name: &str| annotation(log, name);
     let mut parts: Vec<String> = Vec::new();
     for part in ["summary", "description", "message"]
         .into_iter()

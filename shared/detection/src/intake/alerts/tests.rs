@@ -343,6 +343,15 @@ fn anomaly_includes_annotations() {
     };
     assert_eq!(anomaly.detector, DetectorKind::Alert);
     assert_eq!(anomaly.alert.as_deref(), Some("HighErrorRate"));
+    let said = anomaly.alert.clone().unwrap().annotations.unwrap();
+    assert_eq!(
+        [said.summary, said.description, said.runbook_url],
+        [
+            "Checkout fails",
+            "5 % of orders are lost",
+            "https://wiki.example/cart"
+        ]
+    );
     assert_eq!(
         anomaly.series,
         "HighErrorRate: Checkout fails; 5 % of orders are lost; rule: rate(errors[5m]) > 0.05; runbook: https://wiki.example/cart"
