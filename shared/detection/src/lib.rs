@@ -41,7 +41,10 @@ pub use attribution::directory::{
     EndKind, FlowEnd, UnattributedReason, UnattributedSignals, WorkloadDirectory,
 };
 pub use attribution::flow_ends::FlowEnds;
-pub use correlate::{CorrelationSettings, Correlator, IncidentEvent, MISCONFIGURED, Surroundings};
+pub use correlate::{
+    CallFailure, CorrelationSettings, Correlator, FailedCall, IncidentEvent, MISCONFIGURED,
+    NamedService, Surroundings,
+};
 pub use detector::learned::LearnedServiceState;
 pub use detector::published_weeks::{PublishedWeek, WeekFeed};
 pub use detector::{Acceptance, Detector, NodeLoad};

@@ -1,11 +1,14 @@
 //! Gathers what the search for a shared cause needs from telemetry and from the cluster's API.
 
+mod failed_calls;
+
 use super::ClusterView;
 use crate::suspects::is_release;
 use picket_core::anomaly::Anomaly;
 use picket_core::change::Suspect;
 use picket_core::clues::Clues;
 use picket_core::facts::ClusterFacts;
+use picket_core::harm::WORK_UNDONE;
 use picket_core::ids::ServiceId;
 use picket_core::incident::ChangeKind;
 use picket_core::ports::Readings;
@@ -25,7 +28,7 @@ const NETWORK_WORDS: [&str; 11] = [
     "connect",
     "econn",
     "dial ",
-    "unreachable",
+    "reachable",
     "timeout",
     "timed out",
     "no such host",
@@ -35,16 +38,27 @@ const NETWORK_WORDS: [&str; 11] = [
     "not known",
 ];
 
-/// The workloads that have had a ready pod, each with the start and end of a recent time without.
 #[derive(Debug, Default)]
-pub(super) struct PodLosses(BTreeMap<ServiceId, Option<(Timestamp, Option<Timestamp>)>>);
+pub(super) struct PodLosses {
+    /// The workloads that have had a ready pod, each with the start and end of a recent time without.
+    outages: BTreeMap<ServiceId, Option<(Timestamp, Option<Timestamp>)>>,
+    /// When such workloads were deleted lately. One that is applied again has been down since.
+    deleted: BTreeMap<ServiceId, Timestamp>,
+}
 
 impl PodLosses {
     pub fn update(&mut self, facts: &ClusterFacts, now: Timestamp) {
-        self.0
-            .retain(|service, _| facts.services.contains_key(service));
+        self.deleted
+            .retain(|_, at| now.since_ms(*at) <= OUTAGE_MEMORY_MS);
+        let gone = self
+            .outages
+            .extract_if(.., |service, _| !facts.services.contains_key(service));
+        self.deleted.extend(gone.map(|(service, _)| (service, now)));
         for (service, known) in &facts.services {
-            match (self.0.get_mut(service), known.ready) {
+            if let Some(at) = self.deleted.remove(service) {
+                self.outages.insert(service.clone(), Some((at, None)));
+            }
+            match (self.outages.get_mut(service), known.ready) {
                 (Some(Some((_, None))), 0) => {}
                 (Some(lost), 0) => *lost = Some((now, None)),
                 (Some(Some((_, end @ None))), _) => *end = Some(now),
@@ -52,7 +66,7 @@ impl PodLosses {
                     lost.take_if(|(_, end)| *end < Some(now.plus_ms(-OUTAGE_MEMORY_MS)));
                 }
                 (None, 0) => {}
-                (None, _) => drop(self.0.insert(service.clone(), None)),
+                (None, _) => drop(self.outages.insert(service.clone(), None)),
             }
         }
     }
@@ -80,7 +94,10 @@ fn cannot_connect(known: &Readings) -> bool {
 impl ClusterView {
     pub(super) fn surroundings(&self, anomalies: &[Anomaly], now: Timestamp) -> Surroundings {
         let harm = || anomalies.iter().filter(|a| has_impact(a.symptom));
-        let Some(onset) = harm().map(|a| a.onset).min() else {
+        let is_undone = |a: &&Anomaly| WORK_UNDONE.contains(&a.symptom) && !a.is_harmless();
+        let undone = || anomalies.iter().filter(is_undone);
+        let first = harm().map(|a| a.onset).min();
+        let Some(onset) = first.or_else(|| undone().map(|a| a.onset).min()) else {
             return Surroundings::default();
         };
         let services = harm().flat_map(|a| [&a.service].into_iter().chain(&a.peer));
@@ -99,14 +116,16 @@ impl ClusterView {
         };
         let lost = self
             .pod_losses
-            .0
+            .outages
             .iter()
             .filter_map(|(one, loss)| match loss {
                 Some((since, None)) => Some((one.clone(), *since)),
                 _ => None,
             });
         let dns = self.detector.cluster_dns(&self.cluster);
-        let dns_outage = dns.as_ref().and_then(|dns| *self.pod_losses.0.get(dns)?);
+        let dns_outage = dns
+            .as_ref()
+            .and_then(|dns| *self.pod_losses.outages.get(dns)?);
         let lost_pods: BTreeMap<_, _> = lost.collect();
         let stalled = self.detector.stalled_workloads(now);
         let is_down = |one: &ServiceId| lost_pods.contains_key(one) || stalled.contains_key(one);
@@ -116,21 +135,31 @@ impl ClusterView {
                 .is_some_and(|known| may_be_victim(known, is_down))
         });
         let known = || (services.iter()).filter_map(|one| Some((one, self.readings(one)?)));
+        let sufferers: BTreeSet<_> = services
+            .iter()
+            .chain(undone().map(|a| &a.service))
+            .collect();
+        let wiring = |workload: &ServiceId| self.readings(workload)?.wiring.as_deref();
+        let is_store = |workload: &&ServiceId| {
+            wiring(workload).is_some_and(|wiring| wiring.is_stateful && !wiring.hosts.is_empty())
+        };
         Surroundings {
+            failed_calls: self.failed_calls(&sufferers, now),
+            lost_stores: lost_pods.keys().filter(is_store).cloned().collect(),
             may_be_victims: victims.cloned().collect(),
             cannot_connect: known()
                 .filter(|(_, known)| cannot_connect(known))
                 .map(|(one, _)| one.clone())
                 .collect(),
-            hinted_callees: known()
-                .filter_map(|(one, known)| {
-                    Some((one.clone(), known.wiring.as_ref()?.hinted_callees.clone()))
-                })
+            hinted_callees: sufferers
+                .iter()
+                .filter_map(|&one| Some((one.clone(), wiring(one)?.hinted_callees.clone())))
                 .collect(),
             suspected_writes: known()
                 .filter_map(|(one, known)| {
                     let best = known.failure.as_ref()?.suspects.first()?;
-                    (!is_release(best) && !best.is_hinted).then(|| (one.clone(), best.cause_key()))
+                    let write = (best.cause_key(), best.change.at);
+                    (!is_release(best) && !best.is_hinted).then(|| (one.clone(), write))
                 })
                 .collect(),
             failed_releases: known()
@@ -152,8 +181,13 @@ impl ClusterView {
     pub(super) fn clues(&self, service: &ServiceId, now: Timestamp) -> Clues {
         let mut clues = self.detector.clues(service, &self.graph, now);
         clues.logs = self.facts_cache.logs(service, now).cloned();
-        if let Some(Some((since, None))) = self.pod_losses.0.get(service) {
+        if let Some(Some((since, None))) = self.pod_losses.outages.get(service) {
             clues.down_since = Some(*since);
+        }
+        // All correlators see the same failures.
+        if let Some((_, correlator)) = self.correlators.first() {
+            clues.unseen_callee = correlator.unseen_callee(service).cloned();
+            clues.returned_callee = correlator.returned_callee(service, now).cloned();
         }
         let correlators = self.correlators.iter();
         let open = correlators.flat_map(|(_, correlator)| correlator.shared_incidents(now));
@@ -164,3 +198,6 @@ impl ClusterView {
         clues
     }
 }
+
+#[cfg(test)]
+mod tests;

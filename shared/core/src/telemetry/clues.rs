@@ -28,7 +28,7 @@ const DOWN_MEAN_MS: f64 = 2_000.0;
 /// A release and the first request of its pods are dated by different clocks.
 const RELEASE_SKEW_MS: i64 = 20_000;
 /// An error counts as current for this long. A resolver can take most of it to give up.
-const ERROR_AGE_MAX_MS: i64 = 60_000;
+pub const ERROR_AGE_MAX_MS: i64 = 60_000;
 
 /// Some requests, or some calls.
 #[derive(Copy, Clone, Debug, Default, PartialEq)]
@@ -193,6 +193,10 @@ pub struct Clues {
     pub stalled_since: Option<Timestamp>,
     /// Since when it has had no ready pod, if it had one before.
     pub down_since: Option<Timestamp>,
+    /// A workload that is down, and to which only the errors of this one tie it.
+    pub unseen_callee: Option<ServiceId>,
+    /// A dependency that was down and is back, while this one still cannot connect.
+    pub returned_callee: Option<ServiceId>,
     pub errors: Vec<SeenError>,
     /// `None` if its pods' logs were not read.
     pub logs: Option<crate::log_patterns::NewLogPatterns>,

@@ -26,6 +26,10 @@ const SETTLE_MS: i64 = 15_000;
 #[derive(Copy, Clone)]
 pub(super) struct Round<'a> {
     pub anomalies: &'a [Anomaly],
+    /// The work that is left undone, which is not among `anomalies`.
+    pub undone: &'a [Anomaly],
+    /// Since when the root of each open incident has had a fault itself.
+    pub troubled_since: &'a BTreeMap<ServiceId, Timestamp>,
     pub around: &'a Surroundings,
     pub graph: &'a ServiceGraph,
     pub cluster: &'a ClusterName,
@@ -64,6 +68,26 @@ impl CommonCauses {
         (self.shared.iter()).any(|(cause, _)| cause.root == *root && cause.is_named)
     }
 
+    fn dns(&self) -> Option<&SharedCause> {
+        let mut causes = self.shared.iter().map(|(cause, _)| cause);
+        causes.find(|cause| cause.is_dns())
+    }
+
+    /// Returns the root that stands for the DNS, while that has victims or they recover.
+    pub fn failed_dns(&self) -> Option<&ServiceId> {
+        Some(&self.dns()?.root)
+    }
+
+    /// Returns the fault of the DNS, if this workload is one of its victims.
+    pub fn dns_fault_of(&self, victim: &ServiceId, seen: Timestamp) -> Option<Anomaly> {
+        let dns = self.dns().filter(|dns| dns.victims.contains(victim))?;
+        shared_fault(dns, seen)
+    }
+
+    pub const fn followers(&self) -> &Followers {
+        &self.followers
+    }
+
     /// Changes `roots`, and returns an anomaly for each shared cause that has victims now.
     pub fn assign(&mut self, round: Round<'_>, roots: &mut Roots) -> Vec<Anomaly> {
         self.known
@@ -79,6 +103,7 @@ impl CommonCauses {
             },
             lag_ms,
             failures,
+            undone: round.undone,
             around: round.around,
             graph: round.graph,
             cluster: round.cluster,
@@ -270,7 +295,7 @@ fn find_causes(
         (same.crowd, same.until) = (cause.crowd, cause.until);
         Some(same)
     };
-    add(search.dns(), now);
+    add(search.dns(earlier), now);
     for (name, load) in &around.nodes {
         add(search.named_node(name, load), now);
     }

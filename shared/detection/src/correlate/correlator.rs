@@ -1,5 +1,6 @@
 //! Opens, updates, merges, reopens and resolves incidents.
 
+mod callers;
 mod ending;
 mod limits;
 mod merging;
@@ -266,8 +267,11 @@ impl Correlator {
         let mut roots = blame.roots();
         self.blame_released_callers(&mut roots, &anomalies, &changed, graph);
         assign_node_roots(&anomalies, &mut roots);
+        let troubled_since = self.troubled_since();
         let round = Round {
             anomalies: &anomalies,
+            undone: &undone,
+            troubled_since: &troubled_since,
             around: &self.around,
             graph,
             cluster: &self.cluster,
@@ -320,9 +324,7 @@ impl Correlator {
                     // An anomaly in the calls to a callee joins that callee's incident, if it has
                     // one. The calls of a victim of the DNS do not get that far.
                     let own = roots.get(&anomaly.service);
-                    let is_cut_off = own.is_some_and(|root| {
-                        self.around.dns.as_ref() == Some(root) && self.common.is_shared_fault(root)
-                    });
+                    let is_cut_off = own.is_some() && own == self.common.failed_dns();
                     let through_peer = anomaly
                         .peer
                         .as_ref()

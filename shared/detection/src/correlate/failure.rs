@@ -1,10 +1,11 @@
 //! One failing workload with the callers that it takes along, and what is known about it.
 
 use super::evidence::{delay_ms, failing_share};
+use super::failed_calls::FailedCall;
 use crate::detector::NodeLoad;
 use picket_core::anomaly::{Anomaly, Symptom};
 use picket_core::clues::{
-    AFTER_SECRET_MS, Clues, Difference, ErrorKind, RequestCounts, SeenError, WAITING_MS,
+    AFTER_SECRET_MS, Clues, Difference, RequestCounts, SeenError, WAITING_MS,
 };
 use picket_core::graph::ServiceGraph;
 use picket_core::harm::Degree;
@@ -36,13 +37,18 @@ pub struct Surroundings {
     pub may_be_victims: BTreeSet<ServiceId>,
     /// The workloads whose last words are about the network.
     pub cannot_connect: BTreeSet<ServiceId>,
+    /// The errors about calls that did not arrive. While lookups fail in a workload with harm, it
+    /// also has those of the workloads without.
+    pub failed_calls: BTreeMap<ServiceId, Vec<FailedCall>>,
+    /// The databases, caches and brokers among `lost_pods` that have a Service.
+    pub lost_stores: BTreeSet<ServiceId>,
     /// The workloads that the settings of each failing one name.
     pub hinted_callees: BTreeMap<ServiceId, BTreeSet<ServiceId>>,
     /// The time of each release whose pods were never ready.
     pub failed_releases: BTreeMap<ServiceId, Timestamp>,
     pub releases: Vec<(ServiceId, Timestamp)>,
-    /// For each workload whose first suspect is no release: the key of that write.
-    pub suspected_writes: BTreeMap<ServiceId, String>,
+    /// For each workload whose first suspect is no release: the key and the time of that write.
+    pub suspected_writes: BTreeMap<ServiceId, (String, Timestamp)>,
     /// The workloads whose failure the change of an object explains.
     pub broken_by_change: BTreeSet<ServiceId>,
 }
@@ -66,6 +72,50 @@ impl Surroundings {
 
     fn is_down(&self, service: &ServiceId) -> bool {
         self.stalled.contains_key(service) || self.lost_pods.contains_key(service)
+    }
+
+    pub(super) fn current_failed_calls(
+        &self,
+        caller: &ServiceId,
+        now: Timestamp,
+    ) -> impl Iterator<Item = &FailedCall> + use<'_> {
+        let calls = self.failed_calls.get(caller).into_iter().flatten();
+        calls.filter(move |call| call.is_current(now))
+    }
+
+    pub(super) fn has_failed_lookups(&self, caller: &ServiceId, now: Timestamp) -> bool {
+        self.current_failed_calls(caller, now)
+            .any(FailedCall::is_lookup)
+    }
+
+    /// Returns the workloads that the errors of a caller name.
+    pub(super) fn named_in_errors(
+        &self,
+        caller: &ServiceId,
+    ) -> impl Iterator<Item = &ServiceId> + use<'_> {
+        let calls = self.failed_calls.get(caller).into_iter().flatten();
+        calls.flat_map(|call| &call.callees)
+    }
+
+    /// Returns the workloads that the settings or the errors of a caller name.
+    pub(super) fn named_by(
+        &self,
+        caller: &ServiceId,
+    ) -> impl Iterator<Item = &ServiceId> + use<'_> {
+        let hinted = self.hinted_callees.get(caller).into_iter().flatten();
+        hinted.chain(self.named_in_errors(caller))
+    }
+
+    /// Returns true if a caller names the callee, or names a failing workload that leads to it.
+    pub(super) fn names(&self, caller: &ServiceId, callee: &ServiceId) -> bool {
+        let mut todo: Vec<_> = self.named_by(caller).collect();
+        let mut seen = BTreeSet::new();
+        while let Some(named) = todo.pop() {
+            if seen.insert(named) {
+                todo.extend(self.named_by(named));
+            }
+        }
+        seen.contains(callee)
     }
 
     /// See [`Failure::has_own_evidence`].
@@ -204,8 +254,8 @@ impl Failure<'_> {
     }
 
     pub fn has_failed_lookups(&self, now: Timestamp) -> bool {
-        let fails = |clues: &Clues| clues.has_error(ErrorKind::Lookup, now);
-        self.harm.iter().any(|a| self.around.has(&a.service, fails))
+        let mut harm = self.harm.iter();
+        harm.any(|a| self.around.has_failed_lookups(&a.service, now))
     }
 
     /// Returns true if calls get lost on their way: those of the root, or those to a root that

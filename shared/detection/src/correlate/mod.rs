@@ -11,7 +11,9 @@ mod blame;
 mod causes;
 mod correlator;
 mod crowd;
+mod dns;
 mod evidence;
+mod failed_calls;
 mod failure;
 mod followers;
 mod neighbours;
@@ -22,6 +24,7 @@ mod starvation;
 mod symptoms;
 
 pub use correlator::{CorrelationSettings, Correlator, IncidentEvent};
+pub use failed_calls::{CallFailure, FailedCall, NamedService};
 pub use failure::Surroundings;
 pub use symptoms::MISCONFIGURED;
 pub(crate) use symptoms::{holds_incident_open, needs_evidence_of_recovery};

@@ -26,12 +26,27 @@ fn rank<'a>(service: &'a ServiceId, own: OwnFault, around: &Surroundings) -> Ran
     )
 }
 
+/// Returns true if more than the time suggests that a failure comes from a neighbour: one names the
+/// other, or the failure looks like that of a caller.
+fn may_depend_on(of: &Failure<'_>, neighbour: &ServiceId, now: Timestamp) -> bool {
+    let around = of.around;
+    let is_like_caller = of.waits()
+        || around.may_be_victims.contains(&of.root)
+        || around.current_failed_calls(&of.root, now).next().is_some();
+    of.is_only_slow()
+        || (is_like_caller && of.own < OwnFault::Release)
+        || around.names(&of.root, neighbour)
+        || around.names(neighbour, &of.root)
+}
+
 /// Returns the neighbour whose failure probably explains this one. `apart_ms` is the allowed time
-/// from this failure to the neighbour's.
+/// from this failure to the neighbour's, and `before` its leader so far.
 pub(super) fn leader<'a>(
     of: &Failure<'a>,
     failures: &'a [Failure<'a>],
     apart_ms: &RangeInclusive<i64>,
+    before: Option<&ServiceId>,
+    now: Timestamp,
 ) -> Option<&'a ServiceId> {
     let around = of.around;
     if of.own == OwnFault::Certain
@@ -45,8 +60,10 @@ pub(super) fn leader<'a>(
         // several reports.
         let is_late = own == OwnFault::Release || around.stalled.contains_key(other);
         let latest_ms = apart_ms.end() * if is_late { 2 } else { 1 };
+        let is_together = of.first_onset().since_ms(since) <= *apart_ms.end();
         other.namespace == of.root.namespace
             && (*apart_ms.start()..=latest_ms).contains(&since.since_ms(of.onset))
+            && (is_together || before == Some(other) || may_depend_on(of, other, now))
     };
     let failing = (failures.iter())
         .filter(|one| one.root.namespace == of.root.namespace)

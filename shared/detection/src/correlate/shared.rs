@@ -7,6 +7,7 @@ use crate::detector::NodeLoad;
 use crate::service::PodUsage;
 use picket_core::anomaly::{Anomaly, SharedFault};
 use picket_core::clues::{ErrorKind, SeenError};
+use picket_core::decided::DNS_DOES_NOT_ANSWER;
 use picket_core::graph::ServiceGraph;
 use picket_core::ids::{ClusterName, ServiceId};
 use picket_core::time::Timestamp;
@@ -15,7 +16,7 @@ use std::collections::{BTreeMap, BTreeSet};
 /// A cause that nothing else shows needs this many unrelated victims.
 pub(super) const UNNAMED_VICTIMS_MIN: usize = 3;
 /// Failures that began this much earlier than most have another cause.
-const SPREAD_MS: i64 = 5 * 60_000;
+pub(super) const SPREAD_MS: i64 = 5 * 60_000;
 /// A node is short of CPU from this load on. So it is if one pod takes `HOG_SHARE` of it, and more
 /// than its request.
 const NODE_LOAD_MIN: f64 = 0.85;
@@ -48,6 +49,28 @@ pub(super) struct SharedCause {
 }
 
 impl SharedCause {
+    /// Returns a cause with a name, and as yet without victims.
+    pub fn named(
+        rule: &'static str,
+        (root, what): (ServiceId, Option<Description>),
+        onset: Timestamp,
+    ) -> Self {
+        Self {
+            rule,
+            root,
+            what,
+            is_named: true,
+            crowd: Crowd::Any,
+            victims: BTreeSet::new(),
+            onset,
+            until: onset,
+        }
+    }
+
+    pub fn is_dns(&self) -> bool {
+        self.rule == DNS_DOES_NOT_ANSWER
+    }
+
     pub fn has_victim(&self, failure: &Failure<'_>) -> bool {
         (failure.services().iter()).any(|one| self.victims.contains(*one))
     }
@@ -61,7 +84,7 @@ pub(super) struct Description {
 }
 
 impl Description {
-    fn new(subject: &str, present: &str, past: &str) -> Self {
+    pub fn new(subject: &str, present: &str, past: &str) -> Self {
         let parts = SharedFault {
             present: format!("{subject} {present}"),
             past: format!("{subject} {past}"),
@@ -73,7 +96,7 @@ impl Description {
         }
     }
 
-    fn with_detail(mut self, link: &str, detail: &str) -> Self {
+    pub fn with_detail(mut self, link: &str, detail: &str) -> Self {
         self.sentence = format!("{}{link}{detail}", self.sentence);
         detail.clone_into(&mut self.parts.detail);
         self
@@ -83,6 +106,8 @@ impl Description {
 /// The failures that no shared cause explains yet.
 pub(super) struct Search<'a> {
     pub failures: Vec<Failure<'a>>,
+    /// The work that is left undone. It has no part in the failures.
+    pub undone: &'a [Anomaly],
     pub around: &'a Surroundings,
     pub graph: &'a ServiceGraph,
     pub cluster: &'a ClusterName,
@@ -182,61 +207,12 @@ impl<'a> Search<'a> {
         })
     }
 
-    fn whole_cluster(&self) -> ServiceId {
+    pub fn whole_cluster(&self) -> ServiceId {
         ServiceId::of_workload(self.cluster.clone(), "_", "Cluster", self.cluster.as_str())
     }
 
     fn node(&self, name: &str) -> ServiceId {
         ServiceId::of_workload(self.cluster.clone(), "_", "Node", name)
-    }
-
-    /// Blames the DNS if lookups fail in unrelated workloads, or if calls get lost while the DNS
-    /// server fails too.
-    pub fn dns(&mut self) -> Option<SharedCause> {
-        let (dns, now) = (self.around.dns.as_ref(), self.now);
-        let is_victim = |one: &Failure<'_>| {
-            Some(&one.root) != dns
-                && (one.has_failed_lookups(now)
-                    || (one.own < OwnFault::Release && one.may_be_between_pods()))
-        };
-        let lookups = self.select(|one| one.own < OwnFault::Certain && one.has_failed_lookups(now));
-        let settled: Vec<_> = lookups.iter().copied().filter(|f| f.is_settled).collect();
-        let server = self.failures.iter().find(|one| Some(&one.root) == dns);
-        let (down_since, down_until) = self.around.dns_outage.unzip();
-        let near_server = down_since.or(server.map(|one| one.onset)).map(|since| {
-            self.select(|one| is_victim(one) && one.onset.since_ms(since).abs() <= SPREAD_MS)
-        });
-        let (witnesses, why) = match near_server {
-            _ if self.are_unrelated(&settled, 2) => (lookups, "lookups of names fail"),
-            Some(near) if self.are_unrelated(&near, 2 - lookups.len().min(1)) => {
-                (near, "its server became unhealthy")
-            }
-            _ => return None,
-        };
-        // A slow server delays requests before the first lookup fails.
-        let began = median(witnesses.iter().map(|one| one.onset))?.plus_ms(-2 * self.together_ms);
-        let root = dns.cloned().unwrap_or_else(|| self.whole_cluster());
-        let what = Description::new("The cluster's DNS", "does not answer", "did not answer")
-            .with_detail(": ", why);
-        let errors = self.around.clues.values().flat_map(|clues| &clues.errors);
-        let failed_at = (errors.filter(|e| e.kind == ErrorKind::Lookup)).map(|e| e.last_at);
-        let last_at = failed_at.max().max(down_until);
-        let (until, lag_ms) = (last_at.unwrap_or(now).plus_ms(TOGETHER_MS), self.lag_ms);
-        let is_hit = |one: &Failure<'_>| {
-            is_victim(one) && (one.onset >= began || one.has_failed_lookups(now))
-        };
-        let harm = self.select(is_hit).into_iter().flat_map(|one| &one.harm);
-        let callees: BTreeSet<_> = harm.filter_map(|a| a.peer.clone()).collect();
-        // Their callees slow down too, and a slight delay on a busy node hides when that began.
-        let is_slowed = |one: &Failure<'_>| {
-            (one.own < OwnFault::Release && one.is_only_slow())
-                && one.services().iter().any(|one| callees.contains(*one))
-                && (one.onset >= began || !one.harm.iter().any(|a| a.is_noticeable()))
-        };
-        let cause = self.take("dns_does_not_answer", (root, Some(what)), true, |one| {
-            (is_hit(one) || is_slowed(one)) && !one.has_news_after(until, lag_ms)
-        })?;
-        Some(SharedCause { until, ..cause })
     }
 
     /// Blames a node that lacks something, or on which alone the pods of several workloads fail.

@@ -2,7 +2,7 @@
 
 use super::Detector;
 use crate::service::PodUsage;
-use picket_core::clues::{Clues, RequestCounts};
+use picket_core::clues::{Clues, RequestCounts, SeenError};
 use picket_core::graph::ServiceGraph;
 use picket_core::ids::{ClusterName, ServiceId};
 use picket_core::signal::MetricPoint;
@@ -119,6 +119,13 @@ impl Detector {
         }
         (clues.nodes).extend(clues.pods.iter().filter_map(|pod| pod.node.clone()));
         clues
+    }
+
+    /// Returns the errors in a workload's spans, and in the logs that it sends.
+    #[must_use]
+    pub fn errors(&self, service: &ServiceId) -> Vec<&SeenError> {
+        let state = self.services.get(service);
+        state.into_iter().flat_map(|state| state.errors()).collect()
     }
 
     /// Returns the workload that serves the cluster's DNS.

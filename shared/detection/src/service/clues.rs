@@ -4,7 +4,7 @@ use super::container::Container;
 use super::latest::LatestGaugeValue;
 use super::{Pod, ServiceState};
 use crate::settings::DetectionSettings;
-use picket_core::clues::{Clues, RequestCounts};
+use picket_core::clues::{Clues, RequestCounts, SeenError};
 use picket_core::time::Timestamp;
 
 /// What one pod takes of its node. A value is 0 if nothing reports it.
@@ -28,10 +28,14 @@ impl ServiceState {
             usual_ms: self.tallies.usual_ms,
             cpu_cores: cores.reduce(f64::max).filter(|cores| *cores > 0.0),
             stalled_since: self.stalled_since(now, settings),
-            errors: self.errors.all().cloned().collect(),
+            errors: self.errors().cloned().collect(),
             store: self.store_state(now),
             ..Clues::default()
         }
+    }
+
+    pub fn errors(&self) -> impl Iterator<Item = &SeenError> {
+        self.errors.all()
     }
 
     /// Returns since when each of its pods has had a container that uses no CPU any more.

@@ -11,7 +11,7 @@ const TEXT_CHARS_MAX: usize = 400;
 const PAUSE_MS: i64 = 10 * 60_000;
 
 /// What the resolvers of glibc, musl, Go, Java, Node.js, .NET, gRPC and nginx say, in lower case.
-const LOOKUP_PHRASES: [&str; 14] = [
+const LOOKUP_PHRASES: [&str; 25] = [
     "name resolution",
     "name or service not known",
     "could not translate host name",
@@ -26,6 +26,17 @@ const LOOKUP_PHRASES: [&str; 14] = [
     "dns resolution failed",
     "failed to resolve",
     "could not be resolved",
+    "could not resolve host",
+    "name does not resolve",
+    "host not found",
+    "no address associated with hostname",
+    "failed to lookup address",
+    "bad address '",
+    "-3 connecting to",
+    "enotfound ",
+    "nxdomain",
+    "unresolvedaddress",
+    "unknown mysql server host",
 ];
 /// What HTTP and gRPC clients, PostgreSQL, MySQL, Redis, MongoDB and RabbitMQ say.
 const AUTHENTICATION_PHRASES: [&str; 11] = [
@@ -42,11 +53,13 @@ const AUTHENTICATION_PHRASES: [&str; 11] = [
     "invalid password",
 ];
 
-fn classify(text: &str) -> ErrorKind {
+pub(crate) fn classify_error(text: &str) -> ErrorKind {
     let text = text.to_ascii_lowercase();
     let has = |phrases: &[&str]| phrases.iter().any(|phrase| text.contains(phrase));
     match () {
         () if has(&LOOKUP_PHRASES) => ErrorKind::Lookup,
+        // Go names the resolver and its port.
+        () if text.contains("lookup ") && text.contains(":53: ") => ErrorKind::Lookup,
         () if has(&AUTHENTICATION_PHRASES) => ErrorKind::Authentication,
         () if has(&["timeout", "timed out", "timedout", "deadline"]) => ErrorKind::Timeout,
         () => ErrorKind::Other,
@@ -74,7 +87,7 @@ impl ErrorPatterns {
             self.0.remove(0);
         }
         let error = SeenError {
-            kind: classify(text),
+            kind: classify_error(text),
             text: Redacted::new(&text.replace(char::is_control, " ")),
             first_at: at,
             last_at: at,

@@ -33,6 +33,7 @@ mod workload;
 
 pub(crate) use arrival::{TelemetryTiming, median};
 pub use clues::PodUsage;
+pub(crate) use errors::classify_error;
 pub(crate) use gauges::HighestNoveltyScores;
 pub(crate) use undone::WorkNearby;
 

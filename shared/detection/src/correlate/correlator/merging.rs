@@ -93,6 +93,17 @@ impl Correlator {
         (self.open.iter()).position(|o| o.subject.is_none() && o.incident.service == *root)
     }
 
+    /// Returns since when the root of each open incident has had a fault itself.
+    pub(super) fn troubled_since(&self) -> BTreeMap<ServiceId, Timestamp> {
+        let faults = self.open.iter().filter(|open| open.subject.is_none());
+        let since = faults.filter_map(|open| {
+            let root = &open.incident.service;
+            let own = open.other_faults().filter(|a| a.service == *root);
+            Some((root.clone(), own.map(|a| a.onset).min()?))
+        });
+        since.collect()
+    }
+
     /// Takes two different positions of open incidents.
     pub(super) fn merge(
         &mut self,

@@ -215,3 +215,28 @@ fn stopped_worker_is_the_root_of_its_brokers_incident() {
         assert_eq!(bench.open_incidents()[0].id.as_str(), "inc-east-1");
     }
 }
+
+#[test]
+fn work_that_stops_long_after_a_neighbours_trouble_has_its_own_incident() {
+    let backlog = |consumer: &str, onset_s| Anomaly {
+        object: Some(format!("{consumer}/topic")),
+        ..harmed(consumer, BACKLOG_GROWING, 900.0, onset_s)
+    };
+    for (first, second, incidents) in [
+        (backlog("indexer", 0), backlog("sender", 10), 1),
+        (backlog("indexer", 0), backlog("sender", 60), 2),
+        (backlog("indexer", 0), stopped("sender", 600), 2),
+        (stopped("indexer", 0), stopped("sender", 600), 2),
+        (stopped("indexer", 0), backlog("sender", 600), 2),
+        (stopped("cart", 0), backlog("db", 600), 1),
+        (
+            harmed("web", ErrorRateHigh, 0.3, 0),
+            stopped("sender", 600),
+            2,
+        ),
+    ] {
+        let (mut bench, all) = (CorrelatorFixture::new(), [first, second]);
+        bench.ingest_as_seen_at(700, &all[..1]);
+        assert_eq!(bench.roots_at(705, &all).len(), incidents, "{all:?}");
+    }
+}

@@ -2,14 +2,17 @@
 
 mod alike;
 mod busy;
+mod callers;
 mod dependencies;
+mod lookups;
 mod untraced;
 
 use super::*;
-use crate::{NodeLoad, PodUsage, Surroundings};
+use crate::{FailedCall, NodeLoad, PodUsage, Surroundings};
 use picket_core::clues::{Clues, ErrorKind, PodRequests, RequestCounts, SeenError};
 use picket_core::harm::WORK_STOPPED;
 use picket_core::workload_names::NodeState;
+use std::ops::RangeInclusive;
 use std::sync::Arc;
 
 fn id(team: usize, name: &str) -> ServiceId {
@@ -81,6 +84,17 @@ impl Cluster {
         }];
     }
 
+    /// Lets a workload repeat an error during these seconds.
+    fn fail_call(&mut self, caller: ServiceId, error: &str, seconds: RangeInclusive<i64>) {
+        let call = FailedCall::read(
+            error,
+            at_second(*seconds.start()),
+            at_second(*seconds.end()),
+        );
+        let calls = call.into_iter().collect();
+        self.around.failed_calls.insert(caller, calls);
+    }
+
     fn slow(&mut self, team: usize, ms: f64, onset_s: i64) {
         for name in ["front", "api"] {
             self.add(id(team, name), Symptom::LatencyHigh, ms, onset_s);
@@ -131,7 +145,7 @@ fn failed_lookups_join_earlier_incidents_under_the_dns() {
     cluster.lose_calls(1, 20);
     assert_eq!(cluster.run(0..40).len(), 2);
     for team in [0, 1] {
-        cluster.log_error(team, "front", ErrorKind::Lookup, "", 40);
+        cluster.fail_call(id(team, "front"), "getaddrinfo EAI_AGAIN", 40..=40);
     }
     cluster.lose_calls(2, 45);
     let dns = ["east/kube-system/coredns"];

@@ -2,8 +2,9 @@
 
 use super::PrometheusSampleConverter;
 use super::tests::sample;
-use crate::{DetectionSettings, Detector};
+use crate::{CorrelationSettings, Correlator, DetectionSettings, Detector, IncidentEvent};
 use picket_core::config::OwnQueueMetric;
+use picket_core::graph::ServiceGraph;
 use picket_core::harm::{BACKLOG_GROWING, Urgency};
 use picket_core::time::Timestamp;
 
@@ -92,4 +93,56 @@ fn a_stalled_consumer_pages_with_the_name_of_its_queue() {
             }
         }
     }
+}
+
+#[test]
+fn a_consumer_that_stops_an_hour_after_another_gets_its_own_incident() {
+    let case =
+        include_str!("../../../../../tests/fixtures/cases/76-second-consumer-stops/groups.json");
+    let case: serde_json::Value = serde_json::from_str(case).unwrap();
+    let mut converter = PrometheusSampleConverter::default();
+    let mut detector = Detector::new(DetectionSettings::default());
+    let mut correlator = Correlator::new(CorrelationSettings::default(), "east".into());
+    correlator.set_reporting_interval(60_000);
+    let mut opened = Vec::new();
+    for minute in 0..60 * case["hours"].as_i64().unwrap() {
+        let at_s = 1_700_000_000 + 60 * minute;
+        for (name, group) in case["groups"].as_object().unwrap() {
+            let number = |key: &str| group[key].as_i64().unwrap_or(0);
+            let stalled_min = (minute - number("from_minute")).max(0);
+            let lag = stalled_min * number("a_minute") * number("stalled") / number("partitions");
+            let topic = group["topic"].as_str().unwrap();
+            let labels = format!("pod=exporter-1 consumergroup={name} topic={topic}");
+            let mut samples = vec![
+                (format!("kafka_consumergroup_lag_sum {labels}"), lag),
+                (
+                    format!("kafka_consumergroup_current_offset_sum {labels}"),
+                    minute * number("a_minute") - lag,
+                ),
+            ];
+            if group["has_deployment"] != false {
+                samples.push((
+                    format!("kube_deployment_spec_replicas deployment={name}"),
+                    1,
+                ));
+            }
+            for (series, value) in samples {
+                let signal = sample(&format!("{series} namespace=shop"), at_s, value as f64);
+                converter.convert(&signal, &mut |signal| detector.observe(signal));
+            }
+        }
+        let now = Timestamp(at_s * 1_000);
+        let anomalies = detector.tick(now);
+        for event in correlator.ingest(&anomalies, &ServiceGraph::default(), None, now, now) {
+            if let IncidentEvent::Opened(incident) = event {
+                opened.push((incident.service.name, minute));
+            }
+        }
+    }
+    opened.sort();
+    let names: Vec<_> = opened.iter().map(|(name, _)| name.as_str()).collect();
+    assert_eq!(names, ["indexer", "sender"]);
+    assert!((300..=303).contains(&opened[1].1), "{opened:?}");
+    let mut open = correlator.open_incidents();
+    assert!(open.all(|incident| incident.services.len() == 1));
 }

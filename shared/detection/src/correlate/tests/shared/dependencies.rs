@@ -117,7 +117,31 @@ fn workloads_whose_pods_one_write_broke_have_the_incident_of_the_first() {
         let api = id(team, "api");
         cluster.add(api.clone(), Symptom::CrashLoop, 2.0, at_s);
         cluster.around.broken_by_change.insert(api.clone());
-        cluster.around.suspected_writes.insert(api, write.into());
+        let write = (write.to_owned(), at_second(0));
+        cluster.around.suspected_writes.insert(api, write);
     }
     assert_eq!(cluster.run(0..60), ["east/team1/api", "east/team2/api"]);
+}
+
+#[test]
+fn incident_from_before_a_write_takes_in_nothing_that_the_write_breaks() {
+    // The first crash may be over by then, while its incident is still open.
+    for still_crashes in [true, false] {
+        let mut cluster = Cluster::new(false);
+        cluster.add(id(0, "api"), Symptom::OomKilled, 1.0, 0);
+        cluster.add(id(0, "api"), Symptom::Restarts, 1.0, 0);
+        cluster.run(0..90);
+        cluster.anomalies.retain(|_| still_crashes);
+        cluster.run(90..100);
+        for workload in [id(0, "api"), id(1, "db"), id(2, "db")] {
+            cluster.add(workload.clone(), Symptom::ReplicasUnavailable, 0.0, 100);
+            let around = &mut cluster.around;
+            around.lost_pods.insert(workload.clone(), at_second(100));
+            around.broken_by_change.insert(workload.clone());
+            let cordon = ("node".to_owned(), at_second(95));
+            around.suspected_writes.insert(workload, cordon);
+        }
+        assert_eq!(cluster.run(100..200), [API, DB]);
+        assert_eq!(cluster.fixture.open_incidents()[0].services, [id(0, "api")]);
+    }
 }

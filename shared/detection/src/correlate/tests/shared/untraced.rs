@@ -65,3 +65,21 @@ fn work_that_stops_while_the_dns_is_down_joins_it_before_any_caller_fails() {
         assert_eq!(cluster.run(0..60).len(), incidents);
     }
 }
+
+#[test]
+fn neighbour_that_fails_a_minute_later_joins_only_with_a_sign_of_a_call() {
+    let incidents = |edit: fn(&mut Cluster)| {
+        let mut cluster = Cluster::new(false);
+        cluster.add(id(0, "api"), Symptom::ErrorRateHigh, 1.0, 0);
+        cluster.add(id(0, "front"), Symptom::ErrorRateHigh, 1.0, 60);
+        edit(&mut cluster);
+        cluster.run(0..100).len()
+    };
+    assert_eq!(incidents(|_| {}), 2);
+    let signs: [fn(&mut Cluster); 3] = [
+        |c| c.around.hinted_callees = [(id(0, "front"), [id(0, "api")].into())].into(),
+        |c| c.fail_call(id(0, "front"), "connection reset by peer", 60..=100),
+        |c| _ = c.add(id(0, "front"), Symptom::LatencyHigh, 2_400.0, 60),
+    ];
+    assert_eq!(signs.map(incidents), [1; 3]);
+}
