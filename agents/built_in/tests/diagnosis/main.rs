@@ -3,6 +3,7 @@
 
 mod abstain;
 mod attacks;
+mod callers;
 mod causes;
 mod circumstances;
 mod comparisons;

@@ -86,6 +86,7 @@ const SOURCES: &[Rule<Source>] = sources![
     pods_are_broken,
     old_secret,
     old_address,
+    outlasts_outage_of_callee,
     store_is_troubled,
     load_has_risen,
     spinning,
@@ -236,6 +237,20 @@ fn old_address(facts: &Facts<'_>) -> Option<Candidate> {
     })
 }
 
+/// Some clients never connect again once their server has been away.
+fn outlasts_outage_of_callee(facts: &Facts<'_>) -> Option<Candidate> {
+    let (scene, origin) = (facts.scene, &facts.place.origin);
+    let callee = scene.clues(origin)?.returned_callee.as_ref()?;
+    let why = format!(
+        "{} still cannot connect although {} is back, and a restart opens new connections",
+        origin.workload_name(),
+        callee.workload_name()
+    );
+    let error_fits = facts.advice_against(Step::Restart, origin).is_none();
+    (error_fits && !facts.harm.is_only_delay)
+        .then(|| Candidate::restart(origin, Ground::Measured, why))
+}
+
 /// A client that holds what the others wait for does not suffer itself.
 fn other_client<'a>(facts: &Facts<'a>) -> Option<&'a ServiceId> {
     let mut clients = facts.other_clients();
@@ -322,10 +337,15 @@ fn silent_dependency(facts: &Facts<'_>) -> Option<Candidate> {
         .has_error(ErrorKind::Timeout, scene.context.now);
     let name = dependency.workload_name();
     let (ground, why) = match scene.calls(origin, dependency) {
-        Some(calls) if calls.failing_share() >= 0.5 && (calls.show_waiting() || times_out) => (
-            Ground::Guess,
-            format!("{name} does not answer, although its pods are ready"),
-        ),
+        Some(calls) if calls.failing_share() >= 0.5 && (calls.show_waiting() || times_out) => {
+            let are_ready = scene.pods(dependency).is_some_and(|p| p.lacking() == 0);
+            let although = if are_ready {
+                ", although its pods are ready"
+            } else {
+                ""
+            };
+            (Ground::Guess, format!("{name} does not answer{although}"))
+        }
         None if scene.is_stalled(dependency) && scene.requests(origin)?.show_waiting() => {
             let why =
                 format!("{name} probably hangs: its pods were always busy, and now use no CPU");
@@ -385,7 +405,7 @@ fn restart(facts: &Facts<'_>, one: &ServiceId, ground: Ground) -> Option<Candida
             )
         }
         _ => {
-            format!("{name} served well before, and a restart clears whatever state it is stuck in")
+            format!("{name} may be stuck, and a restart clears its state")
         }
     };
     Some(Candidate::restart(one, ground, why))

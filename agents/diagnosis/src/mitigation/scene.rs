@@ -12,7 +12,7 @@ use picket_core::time::Timestamp;
 use picket_core::wiring::Wiring;
 use std::collections::BTreeSet;
 
-/// Returns the workloads that one was seen to call, or that its settings name.
+/// Returns the workloads that one was seen to call, or that its settings or errors lead to.
 #[must_use]
 pub fn direct_callees(
     one: &ServiceId,
@@ -21,7 +21,8 @@ pub fn direct_callees(
 ) -> BTreeSet<ServiceId> {
     let wiring = readings.and_then(|known| known.wiring.as_deref());
     let hinted = wiring.into_iter().flat_map(|w| &w.hinted_callees).cloned();
-    hinted.chain(graph.callees(one)).collect()
+    let unseen = readings.and_then(|known| known.clues.as_ref()?.unseen_callee.clone());
+    hinted.chain(unseen).chain(graph.callees(one)).collect()
 }
 
 #[derive(Copy, Clone)]
