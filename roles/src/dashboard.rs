@@ -66,6 +66,7 @@ async fn serve_role(wiring: &Wiring, person: &str) -> anyhow::Result<()> {
             && settings.clusters.iter().all(|cluster| cluster.simulated),
         is_from_up: settings.clusters.iter().any(|cluster| cluster.is_from_up),
         receivers: receivers(wiring),
+        sharing: wiring.config.sharing(),
         runbooks: picket_built_in_agents::built_in_documents(),
         ..DashboardConfig::default()
     };
@@ -88,7 +89,13 @@ async fn serve_role(wiring: &Wiring, person: &str) -> anyhow::Result<()> {
     );
     if let Some(sign_in) = sign_in {
         let hub = crate::hub::link::HubDescription::of(wiring)?;
-        let relay = relay::router(sign_in, reader.clone(), bus.clone(), hub);
+        let relay = relay::router(
+            sign_in,
+            reader.clone(),
+            bus.clone(),
+            hub,
+            wiring.config.sharing(),
+        );
         dashboard = dashboard.with_routes(relay);
     }
     let health = parts::watch_health_reports(wiring, bus.clone(), reader.clone());

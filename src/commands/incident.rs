@@ -339,7 +339,7 @@ async fn adjudicate(
         incident: record.incident.id.clone(),
         opened_at: Some(record.incident.opened_at),
         agent: record.incident.agent,
-        episode: format!("{}|{}", record.incident.service, cause),
+        episode: format!("{}|{cause}", record.owner()),
         correct,
         stated: record
             .diagnosis

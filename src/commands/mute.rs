@@ -10,9 +10,10 @@ use crate::roles::dashboard::acceptance::parse_reason;
 use crate::setup::wiring::Wiring;
 use anyhow::{bail, ensure};
 use picket_coordinator_client::CoordinatorClient;
+use picket_core::access::Permission;
 use picket_core::config::Span;
 use picket_core::ports::Coordinator as _;
-use picket_core::steering::{IncidentRef, Mute, MuteRequest, MutedPages, SteeringStep};
+use picket_core::steering::{Mute, MuteRequest, MutedPages, SteeringStep};
 use serde_json::json;
 
 /// The ids of the options in [`SelectorOptions`].
@@ -74,9 +75,11 @@ async fn start(
     options: &MuteOptions,
 ) -> anyhow::Result<()> {
     let pages = match &options.id {
-        Some(id) => MutedPages::Incident(IncidentRef::from(
-            &find_open_incident(wiring, id).await?.incident,
-        )),
+        Some(id) => {
+            let record = find_open_incident(wiring, id).await?;
+            let access = client.access().await?;
+            MutedPages::Incident(record.reference_for(&access, Permission::Acknowledge))
+        }
         None => MutedPages::Workloads(options.place.selector()),
     };
     let request = MuteRequest {
@@ -161,9 +164,10 @@ async fn mutes_of_incident(
     client: &CoordinatorClient,
     id: &str,
 ) -> anyhow::Result<Vec<String>> {
-    let incident = find_incident(wiring, id).await?.incident;
+    let record = find_incident(wiring, id).await?;
+    let named = record.reference_for(&client.access().await?, Permission::Acknowledge);
     let mut mutes = client.status().await?.steering.mutes;
-    mutes.retain(|one| one.covers(&IncidentRef::from(&incident), incident.onset));
+    mutes.retain(|one| one.covers(&named, record.incident.onset));
     ensure!(
         !mutes.is_empty(),
         "{id} is not muted; `picket incident mutes` lists the mutes"

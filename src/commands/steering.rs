@@ -9,11 +9,12 @@ use crate::setup::session::Login;
 use crate::setup::wiring::Wiring;
 use anyhow::{bail, ensure};
 use picket_coordinator_client::CoordinatorClient;
+use picket_core::access::Permission;
 use picket_core::coordination::{Answer, CoordinatorStatus, LedgerEntry};
 use picket_core::incident::IncidentStatus;
 use picket_core::incident_record::IncidentRecord;
 use picket_core::ports::Coordinator as _;
-use picket_core::steering::{IncidentRef, Mute, Notes, Remark, SteeringStep};
+use picket_core::steering::{Mute, Notes, Remark, SteeringStep};
 use picket_core::words::describe_state;
 use picket_core::words::{PagingWords, Undelivered};
 use serde::Serialize;
@@ -54,7 +55,11 @@ pub(super) async fn run(wiring: &Wiring, command: &SteeringCommand) -> anyhow::R
         Note { .. } => find_incident(wiring, id).await?,
         _ => find_open_incident(wiring, id).await?,
     };
-    let incident = IncidentRef::from(&record.incident);
+    let client = user_client(wiring)?;
+    let incident = match command {
+        AskAgain(_) => record.reference_of_owner(),
+        _ => record.reference_for(&client.access().await?, Permission::Respond),
+    };
     let (step, done) = match command {
         Ack(_) => (
             SteeringStep::Acknowledge { incident },
@@ -77,7 +82,7 @@ pub(super) async fn run(wiring: &Wiring, command: &SteeringCommand) -> anyhow::R
             describe_asking(&record)?,
         ),
     };
-    let answer = submit(&user_client(wiring)?, step).await?;
+    let answer = submit(&client, step).await?;
     if options.json {
         return print_json(&answer);
     }
@@ -138,9 +143,8 @@ pub(super) fn describe_marks(
     status: Option<&CoordinatorStatus>,
     record: &IncidentRecord,
 ) -> String {
-    let (named, onset) = (IncidentRef::from(&record.incident), record.incident.onset);
     let mut marks = String::new();
-    if let Some(one) = status.and_then(|status| status.steering.acknowledgement_of(&named, onset)) {
+    if let Some(one) = status.and_then(|status| record.acknowledgement(&status.steering)) {
         marks = format!(", acknowledged by {}", on_one_line(&one.by));
     }
     let mute = status.and_then(|status| record.mute(&status.steering, status.now));
@@ -178,11 +182,8 @@ struct Steps {
 impl Steps {
     async fn read(wiring: &Wiring, record: &IncidentRecord) -> anyhow::Result<Self> {
         let incident = &record.incident;
-        let (client, named, onset) = (
-            user_client(wiring)?,
-            IncidentRef::from(incident),
-            incident.onset,
-        );
+        let (client, references, onset) =
+            (user_client(wiring)?, record.references(), incident.onset);
         let status = client.status().await?;
         let mut notes = match status.steering.notes_version {
             0 => Notes::default(),
@@ -191,7 +192,7 @@ impl Steps {
         let is_open = incident.status == IncidentStatus::Open;
         // What people wrote after its end may be about the workload's next incident.
         let is_own = |one: &Remark| {
-            one.is_about(&named, onset)
+            references.iter().any(|named| one.is_about(named, onset))
                 && (is_open || one.incident.id == incident.id || one.at <= incident.updated_at)
         };
         notes.kept.retain(is_own);

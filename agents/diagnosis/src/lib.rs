@@ -43,6 +43,7 @@ pub mod sentence;
 pub mod signs;
 pub mod size;
 pub mod team;
+mod teams;
 pub mod validate;
 pub mod weights;
 pub mod whereabouts;

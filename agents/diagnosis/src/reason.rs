@@ -220,6 +220,7 @@ fn score_cause_on_service(
                 text,
                 weight,
                 at,
+                about: Some(service.clone()),
             });
         }
     };

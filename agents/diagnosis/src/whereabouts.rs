@@ -120,7 +120,7 @@ fn describe_start(
     (format!("The failure {begins} at {name}{detail}"), fact)
 }
 
-fn new_error<'a>(
+pub(crate) fn new_error<'a>(
     clues: &'a Clues,
     incident: &Incident,
     context: &DiagnosisContext,

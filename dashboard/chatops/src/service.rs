@@ -269,11 +269,6 @@ impl ChatOps {
         self.surroundings.clone()
     }
 
-    #[must_use]
-    pub fn has_routes(&self) -> bool {
-        !self.routes.is_empty()
-    }
-
     /// Returns false if a channel could not be opened.
     #[must_use]
     pub const fn is_complete(&self) -> bool {
@@ -340,7 +335,6 @@ impl ChatOps {
                 sender: grafana,
                 receiver: None,
                 routes: self.routes.clone(),
-                surroundings: self.surroundings.subscribe(),
             };
             self.workers.spawn(
                 DiagnosisNotifier::new(bus.clone(), grafana, answer_log.clone(), pace).run(),
@@ -351,7 +345,6 @@ impl ChatOps {
                 sender,
                 receiver,
                 routes: self.routes.clone(),
-                surroundings: self.surroundings.subscribe(),
             };
             self.workers
                 .spawn(DiagnosisNotifier::new(bus.clone(), thread, answer_log.clone(), pace).run());
@@ -433,7 +426,7 @@ impl ChatOps {
                 answered: Mutex::new(ButtonClickLog::default()),
                 presses: ButtonClickLimiter::new(CONCURRENT_CLICKS_MAX),
                 silences: self.answers.silences.clone(),
-                has_routes: self.has_routes(),
+                has_routes: !self.routes.is_empty(),
             };
             let unavailable = |e: std::io::Error| PortError::Unavailable {
                 what: format!("chatops.slack.listen {}", slack.listen),

@@ -7,6 +7,7 @@ use crate::people::{ChatRole, PeopleDirectory, PersonName, SlackUser};
 use crate::routing::settings::{Receiver, Route};
 use crate::webhook::WebhookSettings;
 use picket_core::config::ConfigProblem;
+use picket_core::readers::Sharing;
 use picket_core::secret::Secret;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -38,6 +39,9 @@ pub struct ChatOpsSettings {
     /// Tells this installation's alerts from those of others. The notifier sets it, not the file.
     #[serde(skip)]
     pub installation: String,
+    /// The configuration sets it, not this file.
+    #[serde(skip)]
+    pub sharing: Sharing,
 }
 
 /// Settings for Slack messages and buttons.

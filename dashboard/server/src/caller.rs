@@ -229,7 +229,8 @@ impl Caller {
             server.inventory.borrow().clone(),
         );
         let undelivered = server.receivers.obstacle(&polled.parts);
-        let mut view = View::new(self.access.clone(), polled, inventory, (server.clock)());
+        let (access, now) = (self.access.clone(), (server.clock)());
+        let mut view = View::new(access, server.sharing, polled, inventory, now);
         view.undelivered = undelivered;
         view
     }

@@ -9,7 +9,6 @@ use picket_core::incident::IncidentStatus;
 use picket_core::incident_record::IncidentRecord;
 use picket_core::outcome::{Containment, Outcome};
 use picket_core::words as plain;
-use picket_store::OwnPart;
 use std::collections::BTreeSet;
 
 /// Maximum number of anomalies shown per incident; the page shows how many more there are.
@@ -85,40 +84,6 @@ pub fn to_incident_view(
     }
 }
 
-/// Converts the caller's part of another team's incident.
-pub fn to_part_view(part: &OwnPart, entry: Option<&Entry>, outcome: Option<&Outcome>) -> Incident {
-    let mut shown = to_incident_view(&part.record, entry, outcome);
-    let name = &part.record.incident.service.name;
-    let fault = match part.cause.map(words::cause_label) {
-        Some(cause) => format!("Picket's diagnosis for {name}: {cause}. "),
-        None if part.has_fault => format!("The fault is probably in {name}. "),
-        None => String::new(),
-    };
-    let told = &mut shown.words;
-    if shown.anomalies.is_empty() || part.record.is_from_api() {
-        told.title = format!("{name} is part of an incident");
-    }
-    told.explanation =
-        format!("{fault}The incident reaches beyond your role, so you see only your part.");
-    told.notes = if shown.open {
-        part.notes.clone()
-    } else {
-        Vec::new()
-    };
-    let sentence = format!(
-        "{}. {} {}",
-        told.title,
-        told.explanation,
-        told.notes.join(" ")
-    );
-    sentence.trim_end().clone_into(&mut shown.sentence);
-    // A part never gets a diagnosis.
-    if shown.state.id == "detected" {
-        "shared".clone_into(&mut shown.state.words);
-    }
-    shown
-}
-
 /// `shown` must hold only what the caller sees.
 pub fn rules_that_decided(shown: &IncidentRecord) -> Vec<[String; 4]> {
     let rows = shown.decided().map(|decided| {
@@ -179,6 +144,8 @@ fn incident_state(
         .diagnosis
         .as_ref()
         .is_some_and(|d| d.named_cause().is_none());
+    let mut others = record.details().others.iter();
+    let is_others_fault = others.any(|others| others.fault.is_some());
     match entry {
         // An entry that waits for a person is shown even after the symptoms are gone.
         Some(entry) if needs_operator(&entry.state) => State {
@@ -209,6 +176,7 @@ fn incident_state(
             of("merged", "merged into its cause", Tone::Quiet)
         }
         _ if !open => of("resolved", "resolved", Tone::Good),
+        _ if is_others_fault => of("abstained", "another team's fault", Tone::Quiet),
         _ if record.is_from_api() => of("reported", "reported by the cluster", Tone::Quiet),
         _ if abstained => of("abstained", "no repair", Tone::Quiet),
         _ if record.diagnosis.is_some() => of("diagnosed", "diagnosed", Tone::Quiet),

@@ -52,6 +52,7 @@ use picket_core::knowledge::Document;
 use picket_core::parts::ComponentHealthProvider;
 use picket_core::phase::GateRule;
 use picket_core::ports::HealthReporter;
+use picket_core::readers::Sharing;
 use picket_core::time::Clock;
 use picket_sign_in::client::SignIn;
 use project::{PolledState, ViewSettings};
@@ -104,6 +105,7 @@ pub struct DashboardConfig {
     /// True under `picket up`, which has no Helm release and cannot write.
     pub is_from_up: bool,
     pub receivers: Receivers,
+    pub sharing: Sharing,
     /// The built-in runbooks, which questions search.
     pub runbooks: Vec<Document>,
 }
@@ -126,6 +128,7 @@ impl Default for DashboardConfig {
             is_simulated: false,
             is_from_up: false,
             receivers: Receivers::default(),
+            sharing: Sharing::default(),
             runbooks: Vec::new(),
         }
     }
@@ -185,6 +188,7 @@ struct ServerState {
     is_simulated: bool,
     is_from_up: bool,
     receivers: Receivers,
+    sharing: Sharing,
     clock: Clock,
     polled: watch::Sender<Arc<PolledState>>,
     inventory: watch::Sender<Arc<Inventory>>,
@@ -320,6 +324,7 @@ impl Dashboard {
             is_simulated: config.is_simulated,
             is_from_up: config.is_from_up,
             receivers: config.receivers,
+            sharing: config.sharing,
             polled: watch::Sender::new(Arc::new(PolledState::before_first_answer())),
             inventory: watch::Sender::new(Arc::default()),
             refresh: Notify::new(),

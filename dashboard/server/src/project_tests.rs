@@ -145,7 +145,13 @@ fn snapshot_before_first_response() {
     };
     let kim = picket_core::ids::Principal::Human("kim".into());
     let access = picket_core::access::Bindings::default().access_of(&kim);
-    let view = View::new(access, Arc::default(), Arc::default(), Timestamp(5));
+    let view = View::new(
+        access,
+        picket_core::readers::Sharing::OwnPart,
+        Arc::default(),
+        Arc::default(),
+        Timestamp(5),
+    );
     let snapshot = build_snapshot(&view, &settings);
     assert!(snapshot.clock.fault.contains("has not responded"));
     assert!(snapshot.safety.agents.is_empty());

@@ -11,7 +11,7 @@ use crate::{diff, entry_view, in_force, incident_view};
 use picket_core::access::{Access, Permission, Target, is_same_person};
 use picket_core::blind_spot::BlindSpot;
 use picket_core::coordination::{CoordinatorStatus, LedgerEntry};
-use picket_core::ids::{ClusterName, EntryId, ServiceId};
+use picket_core::ids::{AgentKind, ClusterName, EntryId, ServiceId};
 use picket_core::incident::IncidentStatus;
 use picket_core::incident_record::IncidentRecord;
 use picket_core::investigation::PublishedInvestigation;
@@ -19,17 +19,19 @@ use picket_core::ledger::EntryState;
 use picket_core::mitigation::MITIGATION;
 use picket_core::outcome::Adjudication;
 use picket_core::parts::{Part, merged_blind_spots};
-use picket_core::steering::{IncidentRef, Mute, Remark};
+use picket_core::readers::{Reader, Sharing};
+use picket_core::steering::{Mute, Remark};
 use picket_core::time::Timestamp;
 use picket_core::words::{PagingWords, Undelivered};
-use picket_store::{NameMask, OwnPart, restrict_incident, sees_investigation, services_named_in};
+use picket_store::{NameMask, restrict_incident, sees_investigation};
 use std::sync::Arc;
 
 pub struct View {
     pub access: Access,
+    pub sharing: Sharing,
     /// Only what the caller sees. Show its entries and incidents through [`Self::entry`] and
-    /// [`Self::incident`], because their texts can name other teams' workloads. Of another team's
-    /// incident, it has the caller's [`OwnPart`].
+    /// [`Self::incident`], because their texts can name other teams' workloads. Of an incident
+    /// that begins in another team's workload, it has the caller's part.
     pub polled: PolledState,
     /// Without the notices.
     pub blind_spots: Vec<BlindSpot>,
@@ -42,8 +44,9 @@ pub struct View {
     pub undelivered: Option<Undelivered>,
 }
 
+/// Returns the namespace of the team that owns the incident.
 pub fn incident_target(record: &IncidentRecord) -> Target {
-    Target::service(&record.incident.service).of_agent(record.incident.agent)
+    Target::service(record.owner()).of_agent(record.incident.agent)
 }
 
 pub fn has_lasted_until(record: &IncidentRecord, at: Timestamp) -> bool {
@@ -64,6 +67,7 @@ pub fn belongs_to(entry: &LedgerEntry, record: &IncidentRecord) -> bool {
 impl View {
     pub fn new(
         access: Access,
+        sharing: Sharing,
         unfiltered: Arc<PolledState>,
         inventory: Arc<Inventory>,
         now: Timestamp,
@@ -71,18 +75,17 @@ impl View {
         let mut polled = PolledState::clone(&unfiltered);
         polled.entries.retain(|entry| access.sees_entry(entry));
         polled.incidents.retain(|_, record| {
-            if access.sees(&incident_target(record)) {
+            let first = &record.incident;
+            if access.sees(&Target::service(&first.service).of_agent(first.agent)) {
                 return true;
             }
-            let Some(part) = OwnPart::of(record, &access) else {
-                return false;
-            };
-            *record = Arc::new(part.record);
-            true
+            // Lists and maps then place the incident in the caller's namespace.
+            let part = restrict_incident(record, &access, Sharing::OwnPart);
+            part.map(|part| *record = Arc::new(part)).is_some()
         });
         polled.investigations.retain(|id, published| {
             let whole = unfiltered.incidents.get(id);
-            whole.is_some_and(|whole| sees_investigation(&access, &whole.incident, published))
+            whole.is_some_and(|whole| sees_investigation(&access, sharing, whole, published))
         });
         if !access.sees_policy() {
             let whole = polled.policy.take().map(Arc::unwrap_or_clone);
@@ -124,6 +127,7 @@ impl View {
         }
         Self {
             access,
+            sharing,
             blind_spots: merged_blind_spots(&polled.parts),
             polled,
             unfiltered,
@@ -147,7 +151,16 @@ impl View {
         self.unfiltered.investigations.get(id).map(|found| &**found)
     }
 
-    /// Returns true if the caller sees the first workload of this whole incident.
+    pub fn reader(&self, agent: AgentKind) -> Reader<'_> {
+        Reader::of_caller(&self.access, agent, self.sharing)
+    }
+
+    /// Returns the caller's part of an incident; `None` if it has none.
+    pub fn part_of(&self, whole: &IncidentRecord) -> Option<IncidentRecord> {
+        restrict_incident(whole, &self.access, self.sharing)
+    }
+
+    /// Returns true if the fault of this whole incident lies in the caller's namespaces.
     pub fn owns(&self, whole: &IncidentRecord) -> bool {
         self.access.sees(&incident_target(whole))
     }
@@ -184,13 +197,12 @@ impl View {
         (!waits).then_some(since)
     }
 
-    /// Returns the acknowledgement and the longest mute of an open incident.
-    pub fn response_to(&self, whole: &IncidentRecord) -> (Option<&Remark>, Option<&Mute>) {
-        let (named, onset) = (IncidentRef::from(&whole.incident), whole.incident.onset);
+    /// Returns the acknowledgement of an open incident, and the longest mute of the caller's part.
+    pub fn response_to(&self, shown: &IncidentRecord) -> (Option<&Remark>, Option<&Mute>) {
         match self.status() {
-            Some(status) if whole.incident.status == IncidentStatus::Open => (
-                status.steering.acknowledgement_of(&named, onset),
-                whole.mute(&status.steering, self.now),
+            Some(status) if shown.incident.status == IncidentStatus::Open => (
+                shown.acknowledgement(&status.steering),
+                shown.mute(&status.steering, self.now),
             ),
             _ => (None, None),
         }
@@ -227,7 +239,9 @@ impl View {
     }
 
     fn mask(&self, service: &ServiceId, record: Option<&IncidentRecord>) -> NameMask<'_> {
-        let mut related = record.map(services_named_in).unwrap_or_default();
+        let mut related = record
+            .map(IncidentRecord::named_services)
+            .unwrap_or_default();
         related.push(service);
         let facts = self
             .inventory
@@ -247,6 +261,8 @@ impl View {
     pub fn entry_of_incident(&self, entry: &LedgerEntry, record: Option<&IncidentRecord>) -> Entry {
         let mut entry = entry.clone();
         self.access.filter_entry(&mut entry);
+        let reader = self.reader(entry.proposal.agent);
+        entry.proposal.show_to(&reader, record);
         let service = &entry.work.action().service;
         let phase = self
             .status()
@@ -287,21 +303,10 @@ impl View {
         if self.access.sees(&Target::mesh()) {
             return shown;
         }
-        let is_by_agent = !entry.proposal.is_requested();
-        if is_by_agent && record.is_none() {
-            // Without the incident, it is unknown which workloads the sentence names.
-            shown.sentence.clear();
-        }
-        if let Some(whole) = record.filter(|whole| is_by_agent && !self.owns(whole)) {
-            // The agent's sentence is about the other team's workload.
-            let part = OwnPart::of(whole, &self.access);
-            let told = part.map(|part| incident_view::to_part_view(&part, None, None));
-            shown.sentence = told.unwrap_or_default().sentence;
-        }
+        // The reasons of the coordinator, the actuator and the grader may name any workload.
         let mask = self.mask(service, record);
         let reasons = shown.rules.iter_mut().map(|rule| &mut rule.reason);
         let texts = [
-            &mut shown.sentence,
             &mut shown.title,
             &mut shown.asked_because,
             &mut shown.outcome,
@@ -353,10 +358,13 @@ impl View {
         let whole = self
             .whole_incident(record.incident.id.as_str())
             .filter(|whole| {
-                whole.incident.opened_at == record.incident.opened_at && !self.owns(whole)
+                whole.incident.opened_at == record.incident.opened_at
+                    && whole.incident.service != record.incident.service
             });
         let record = whole.unwrap_or(record);
-        let live = record.entry.as_ref().and_then(|id| self.live_entry(id));
+        let part = self.part_of(record)?;
+        let named = part.entry.as_ref().or(record.entry.as_ref());
+        let live = named.and_then(|id| self.live_entry(id));
         let entry = live.filter(|entry| entry.proposal.incident == record.incident.id);
         let entry = entry
             .or(stored)
@@ -377,14 +385,8 @@ impl View {
         });
         let shown_entry = entry.map(|entry| self.entry_of_incident(entry, Some(record)));
         let outcome = entry.and_then(|entry| entry.outcome.as_ref());
-        let mut shown = match restrict_incident(record, &self.access) {
-            Some(own) => incident_view::to_incident_view(&own, shown_entry.as_ref(), outcome),
-            None => {
-                let part = OwnPart::of(record, &self.access)?;
-                incident_view::to_part_view(&part, shown_entry.as_ref(), outcome)
-            }
-        };
-        let (acknowledgement, mute) = self.response_to(record);
+        let mut shown = incident_view::to_incident_view(&part, shown_entry.as_ref(), outcome);
+        let (acknowledgement, mute) = self.response_to(&part);
         shown.acknowledged_by = acknowledgement.map(|one| one.by.clone());
         shown.muted_until_ms = mute.map(|one| one.until.0);
         if let Some(words) = PagingWords::of(record, mute, self.undelivered) {
@@ -397,28 +399,6 @@ impl View {
             shown.state.tone = Tone::Bad;
             let note = format!("It has worsened to {severity}, and the mute holds its page back.");
             shown.words.notes.insert(0, note);
-        }
-        let service = entry.map_or(&record.incident.service, |one| &one.work.action().service);
-        let mask = self.mask(service, Some(record));
-        let words = &mut shown.words;
-        let texts = [
-            &mut shown.sentence,
-            &mut shown.decision,
-            &mut words.title,
-            &mut words.explanation,
-            &mut words.pods,
-            &mut words.next_step,
-            &mut words.next_command,
-        ];
-        let lists = [&mut words.facts, &mut words.notes, &mut words.log_lines]
-            .into_iter()
-            .flatten();
-        for text in texts
-            .into_iter()
-            .chain(lists)
-            .chain(words.impact.iter_mut().map(|(_, value)| value))
-        {
-            *text = mask.apply(text);
         }
         Some(shown)
     }

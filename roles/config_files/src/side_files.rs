@@ -127,6 +127,7 @@ pub fn read_chat_settings(config: &Config) -> anyhow::Result<ChatOpsSettings> {
         }
         settings.slack.webhook = Secret::new(chatops.slack_webhook.as_str());
     }
+    settings.sharing = config.sharing();
     turn_off_dependants(&mut settings, &unset);
     let known = |cluster: &str| {
         config

@@ -18,6 +18,7 @@ use picket_core::coordination::{self, Answer, Command};
 use picket_core::ids::IncidentId;
 use picket_core::incident_record::IncidentRecord;
 use picket_core::ports::{Coordinator as _, PortError};
+use picket_core::readers::Sharing;
 use picket_core::secret::Secret;
 use picket_nats::JetStreamBus;
 use picket_sign_in::client::{SessionError, SignIn};
@@ -56,6 +57,7 @@ struct Relay {
     sign_in: Arc<dyn SignIn>,
     coordinator: CoordinatorClient,
     bus: JetStreamBus,
+    sharing: Sharing,
     calls: Semaphore,
     record_reads: Semaphore,
 }
@@ -111,11 +113,13 @@ pub fn router(
     coordinator: CoordinatorClient,
     bus: JetStreamBus,
     hub: HubDescription,
+    sharing: Sharing,
 ) -> Router {
     let relay = Arc::new(Relay {
         sign_in,
         coordinator,
         bus,
+        sharing,
         calls: Semaphore::new(CALLS_AT_ONCE),
         record_reads: Semaphore::new(RECORD_READS_AT_ONCE),
     });
@@ -223,7 +227,7 @@ async fn read_records(
     };
     let _turn = relay.record_reads.acquire().await;
     let mut records = read_from_mesh(&relay.bus, query).await?;
-    keep_visible(&mut records, &access);
+    keep_visible(&mut records, &access, relay.sharing);
     // A match in a hidden part of an incident would show what that part says.
     let incidents = &mut records.incidents;
     incidents.retain(|record| incident_matches_search(record, &words));
@@ -278,7 +282,7 @@ async fn accept_incident(
 }
 
 /// Removes what belongs to other teams.
-fn keep_visible(records: &mut Records, access: &Access) {
+fn keep_visible(records: &mut Records, access: &Access, sharing: Sharing) {
     if access.sees_everything() {
         return;
     }
@@ -287,9 +291,9 @@ fn keep_visible(records: &mut Records, access: &Access) {
     let incidents = std::mem::take(&mut records.incidents);
     records.investigations.retain(|found| {
         let mut incidents = incidents.iter();
-        incidents.any(|record| sees_investigation(access, &record.incident, found))
+        incidents.any(|record| sees_investigation(access, sharing, record, found))
     });
-    let restrict = |record: &IncidentRecord| restrict_incident(record, access);
+    let restrict = |record: &IncidentRecord| restrict_incident(record, access, sharing);
     records.incidents = incidents.iter().filter_map(restrict).collect();
     records
         .findings
@@ -347,7 +351,7 @@ mod tests {
                 investigations: vec![found],
                 ..Records::default()
             };
-            keep_visible(&mut records, team.access());
+            keep_visible(&mut records, team.access(), Sharing::OwnPart);
             assert_eq!(records.investigations.len(), usize::from(is_shown));
         }
     }

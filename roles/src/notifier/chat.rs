@@ -79,9 +79,6 @@ pub fn connect_to_bus(
         }),
         pace: NotifierIntervals::default(),
     };
-    if chat.has_routes() {
-        tokio::spawn(pages::watch_names(bus.clone(), chat.surroundings()));
-    }
     tokio::spawn(pages::watch_investigations(
         bus.clone(),
         chat.surroundings(),

@@ -13,7 +13,6 @@ use picket_core::ports::{Bus, Coordinator, Notifier, PortError, PortResult};
 use picket_core::steering::Steering;
 use picket_core::time::{CLOCK_SKEW_MAX_MS, Timestamp};
 use picket_core::topics;
-use picket_store::services_named_in;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tokio::sync::watch;
@@ -22,8 +21,6 @@ use tokio::sync::watch;
 const POLL_INTERVAL: Duration = Duration::from_secs(2);
 /// Real time between two reads of the mutes, while a page is open.
 const MUTES_INTERVAL: Duration = Duration::from_secs(5);
-/// Names are read anew this often, so that those which the bus has deleted do not pile up.
-const NAMES_LIFETIME: Duration = Duration::from_secs(86_400);
 
 /// The kind of blind spot with which a role reports that `mesh.page_url` lacks its pages.
 pub const PAGER_FAILS: &str = "page_url_fails";
@@ -196,28 +193,6 @@ pub async fn watch_investigations<B: Bus>(bus: B, surroundings: watch::Sender<Su
     }
 }
 
-/// Tells the channels which workloads exist, until they are closed. It runs apart from the pages,
-/// which must not wait for the names of a large fleet.
-pub async fn watch_names<B: Bus>(bus: B, surroundings: watch::Sender<Surroundings>) {
-    let (mut revision, mut began_at) = (0, Instant::now());
-    while !surroundings.is_closed() {
-        if began_at.elapsed() >= NAMES_LIFETIME {
-            (revision, began_at) = (0, Instant::now());
-        }
-        let reads_all = revision == 0;
-        if let Ok(names) = topics::NAMES.all().read_new(&bus, &mut revision).await {
-            let found = Vec::from_iter(names.map(|one| one.workload));
-            surroundings.send_modify(|all| {
-                if reads_all && !found.is_empty() {
-                    all.names = None;
-                }
-                all.names.get_or_insert_default().add_all(found);
-            });
-        }
-        tokio::time::sleep(POLL_INTERVAL).await;
-    }
-}
-
 /// `revision` is the last one that was read of the incidents. `surroundings` gets each incident before
 /// the channels get its page.
 ///
@@ -233,13 +208,13 @@ pub async fn read_pages(
     let records = Vec::from_iter(topics::INCIDENT.all().read_new(bus, revision).await?);
     pages.follow_incidents(&records);
     surroundings.send_modify(|all| {
-        for record in &records {
-            all.add(record, &services_named_in(record));
+        for record in records {
+            all.add(record);
         }
         // An agent's page stands for the observer's, and each broken workload's team must hear of it.
         for page in pages.open() {
             if let Some(parties) = all.incidents.get_mut(&page.incident) {
-                parties.affected.insert(page.workload.clone());
+                parties.add_affected(page.workload.clone());
             }
         }
     });

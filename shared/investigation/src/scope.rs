@@ -3,12 +3,14 @@
 use crate::Reach;
 use picket_core::access::{Access, AccessScope, CallerKind, Grant, Role};
 use picket_core::ids::{AgentKind, ClusterName, IncidentId, ServiceId};
+use picket_core::readers::Sharing;
 use std::collections::BTreeSet;
 
 /// The clusters, namespaces and agents whose records the tools show.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Scope {
     access: Access,
+    pub(crate) sharing: Sharing,
     blind_to: Option<IncidentId>,
     pub(crate) reach: Reach,
 }
@@ -19,6 +21,7 @@ impl Scope {
     pub const fn of_caller(access: Access) -> Self {
         Self {
             access,
+            sharing: Sharing::OwnPart,
             blind_to: None,
             reach: Reach::Records,
         }
@@ -42,6 +45,11 @@ impl Scope {
             kind: CallerKind::Component,
             grants: grants.collect(),
         })
+    }
+
+    #[must_use]
+    pub fn with_sharing(self, sharing: Sharing) -> Self {
+        Self { sharing, ..self }
     }
 
     #[must_use]

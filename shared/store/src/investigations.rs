@@ -3,12 +3,13 @@
 use crate::backend::SqlBackend;
 use crate::sql::{Cell, Statement, json_cell, text_cell};
 use crate::tables::CONCLUSION_MARKS;
-use picket_core::access::{Access, Target, sees_service};
+use picket_core::access::{Access, sees_service};
 use picket_core::ids::{IncidentId, ServiceId};
 use picket_core::incident::Incident;
 use picket_core::incident_record::IncidentRecord;
 use picket_core::investigation::{Investigation, PublishedInvestigation};
 use picket_core::ports::PortResult;
+use picket_core::readers::{Reader, Sharing};
 use picket_core::time::Timestamp;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -75,12 +76,14 @@ pub fn investigation_of(
 #[must_use]
 pub fn sees_investigation(
     access: &Access,
-    incident: &Incident,
+    sharing: Sharing,
+    record: &IncidentRecord,
     published: &PublishedInvestigation,
 ) -> bool {
-    is_about(published, incident)
-        && access.sees(&Target::service(&incident.service).of_agent(incident.agent))
-        && sees_all(access, &published.services)
+    let reader = Reader::of_caller(access, record.incident.agent, sharing);
+    is_about(published, &record.incident)
+        && record.workload_of(&reader).is_some()
+        && (sharing == Sharing::Everything || sees_all(access, &published.services))
 }
 
 /// Returns a row for each run, so that each is counted. Only the newest row is read, and it has

@@ -24,7 +24,6 @@ mod journal;
 mod location;
 mod measures;
 mod migrations;
-mod own_part;
 mod owner;
 mod paging;
 mod port;
@@ -66,7 +65,6 @@ pub use measures::{
     INTERVALS_PER_QUERY_MAX, MetricSummary, MetricSummaryQuery, SummaryInterval, ValueSummary,
 };
 pub use migrations::NEWEST_SCHEMA_VERSION;
-pub use own_part::OwnPart;
 pub use owner::{StoreService, StoreServiceStatus};
 pub use paging::{AuditEvent, ListedIncident, PageKey, PageQuery, RecordPage};
 pub use picket_core::access::{HIDDEN_NAME, NameMask, sees_service};
@@ -75,7 +73,7 @@ pub use post_mortems::ConfirmedPostMortem;
 pub use postgres::{PostgresSettings, PostgresStore, RolePrivileges};
 pub use question::{QUERY_SUBJECT, StoreRequest, StoreResponse};
 pub use report::{Figure, Report, ReportQuery, ReportRecords, ReportTable, find_time_zone};
-pub use restrict::{restrict_curves, restrict_incident, services_named_in};
+pub use restrict::{restrict_curves, restrict_incident};
 pub use retention::{KEEP_BASELINES_MS, PrunedCounts, Retention};
 pub use search::incident_matches_search;
 pub use seen_before::{IncidentOccurrence, RecurrenceSummary, format_occurrence_count};

@@ -132,7 +132,7 @@ fn incident_row(record: &IncidentRecord) -> Vec<Cell> {
         Cell::Number(incident.updated_at.0),
         variant_name(&incident.status),
         variant_name(&incident.agent),
-        text_cell(&incident.service),
+        text_cell(record.owner()),
         json_cell(record),
     ]
 }

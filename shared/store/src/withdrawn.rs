@@ -38,6 +38,7 @@ mod tests {
     use crate::tests::records::{sample_incident, viewer_of};
     use crate::{restrict_curves, restrict_incident};
     use picket_core::incident_curves::{CitedPassage, IncidentCurves};
+    use picket_core::readers::{Reader, Sharing};
 
     #[test]
     fn a_stored_incident_shows_a_teams_post_mortem_but_no_invented_one() {
@@ -60,6 +61,7 @@ mod tests {
                 text: format!("{title}, Symptoms"),
                 weight: 0.0,
                 at: diagnosis.at,
+                about: None,
             });
             curves.passages.push(CitedPassage {
                 document: id.into(),
@@ -69,9 +71,10 @@ mod tests {
             });
         }
         let access = viewer_of(&[], &[]);
-        let shown = restrict_incident(&record, &access).unwrap();
+        let shown = restrict_incident(&record, &access, Sharing::OwnPart).unwrap();
         let shown = shown.diagnosis.unwrap();
-        restrict_curves(&mut curves, &record, &access);
+        let reader = Reader::of_caller(&access, record.incident.agent, Sharing::OwnPart);
+        restrict_curves(&mut curves, &record, &reader);
 
         assert_eq!(shown.documents, ["shop/pm-cart".into()]);
         let evidence = shown.evidence.iter().map(|cited| cited.id.as_str());

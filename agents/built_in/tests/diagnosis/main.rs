@@ -22,6 +22,7 @@ mod stand_ins;
 mod structure;
 mod team;
 mod team_runbooks;
+mod teams;
 
 use picket_built_in_agents::{built_in_catalogue, built_in_documents};
 use picket_core::action::{Action, Remediation};

@@ -21,6 +21,7 @@ fn sample_evidence() -> Vec<Evidence> {
         text: String::new(),
         weight,
         at: timestamp_at_second(60),
+        about: None,
     };
     vec![
         evidence("e1", EvidenceSource::Anomaly, 2.0),

@@ -32,6 +32,7 @@ fn scored(
         text: text.clone(),
         weight: DECISIVE_WEIGHT / lead.evidence.len() as f64,
         at: now.now,
+        about: Some(service.clone()),
     });
     let mut evidence = evidence.collect();
     assign_evidence_ids(&mut evidence);

@@ -5,6 +5,7 @@
 use super::approval::plan_of;
 use crate::mitigation::add_costs;
 use crate::signs::add_figures;
+use crate::teams::add_teams;
 use crate::whereabouts::add_whereabouts;
 use picket_core::action::RemediationKind;
 use picket_core::agent_notes::{AgentNotes, Plan, as_facts};
@@ -36,6 +37,7 @@ pub(crate) fn with_notes(
         add_plan(&mut diagnosis, plan);
     }
     add_whereabouts(&mut diagnosis, incident, context);
+    add_teams(&mut diagnosis, incident, context);
     diagnosis
 }
 
@@ -67,7 +69,8 @@ fn add_previous_revision(diagnosis: &mut Diagnosis, context: &DiagnosisContext) 
     });
     diagnosis.details.previous_revision = previous;
     let text = previous.map(|number| format!("the previous revision is {number}"));
-    diagnosis.evidence.extend(as_facts('r', text, context.now));
+    let facts = as_facts('r', diagnosis.place().cloned(), text, context.now);
+    diagnosis.evidence.extend(facts);
 }
 
 fn add_plan(diagnosis: &mut Diagnosis, plan: &Plan) {
@@ -78,6 +81,7 @@ fn add_plan(diagnosis: &mut Diagnosis, plan: &Plan) {
         let end = if cut.is_empty() { "" } else { "…" };
         diagnosis.add_warning(&format!("{shown}{end}"));
     }
-    let facts = as_facts('p', plan.details.iter().cloned(), diagnosis.at);
+    let place = diagnosis.place().cloned();
+    let facts = as_facts('p', place, plan.details.iter().cloned(), diagnosis.at);
     diagnosis.evidence.extend(facts);
 }

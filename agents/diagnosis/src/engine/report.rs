@@ -17,6 +17,7 @@ use picket_core::change::WayBack;
 use picket_core::details::{Details, Obstacle};
 use picket_core::diagnosis::{Abstention, Diagnosis, Verdict};
 use picket_core::evidence::{Evidence, EvidenceSource};
+use picket_core::ids::ServiceId;
 use picket_core::incident::Incident;
 use picket_core::mitigation::{Assessment, MITIGATION};
 use picket_core::playbook::PLAYBOOK;
@@ -80,8 +81,12 @@ impl Inquiry<'_> {
                 let own =
                     action.map_or("Picket proposes nothing for them.", |_| &diagnosis.sentence);
                 diagnosis.sentence = format!("{} {own}", shared_fault::describe(fault, whole));
-                let evidence =
-                    unweighed(EvidenceSource::Graph, fault.series.clone(), fault.last_seen);
+                let evidence = unweighed(
+                    EvidenceSource::Graph,
+                    &fault.service,
+                    fault.series.clone(),
+                    fault.last_seen,
+                );
                 diagnosis.evidence.insert(0, evidence);
             }
         }
@@ -121,6 +126,7 @@ impl Inquiry<'_> {
                 if let Decision::Offer(doubts) = &choice.decision =>
             {
                 found.observations.retain(|seen| !step.why.contains(seen));
+                found.observed.retain(|(seen, _)| !step.why.contains(seen));
                 if !doubts.is_empty() {
                     found.unchecked = vec![format!("It may not help: {}", doubts.join("; "))];
                 }
@@ -201,7 +207,7 @@ impl Inquiry<'_> {
             None => Obstacle::MissingReadings,
         });
 
-        let cite = |text, at| unweighed(EvidenceSource::Knowledge, text, at);
+        let cite = |text, at| unweighed(EvidenceSource::Knowledge, &chosen.service, text, at);
         let earlier = find_post_mortem(chosen, action, context);
         let earlier = earlier.map(|found| cite(describe_post_mortem(found), found.at));
         let passages = finding
@@ -265,7 +271,7 @@ fn with_symptoms(diagnosis: Diagnosis, incident: &Incident, weighed: &[ScoredCau
     let of_anomalies = incident.anomalies.iter().map(|a| {
         let (symptom, figures) = (anomaly_description(a), describe_measured_and_usual(a));
         let text = format!("{}: {symptom} ({figures})", a.service.name);
-        unweighed(EvidenceSource::Anomaly, text, a.last_seen)
+        unweighed(EvidenceSource::Anomaly, &a.service, text, a.last_seen)
     });
     Diagnosis {
         evidence: of_best.chain(of_anomalies).take(EVIDENCE_MAX).collect(),
@@ -278,13 +284,14 @@ fn with_symptoms(diagnosis: Diagnosis, incident: &Incident, weighed: &[ScoredCau
     }
 }
 
-const fn unweighed(source: EvidenceSource, text: String, at: Timestamp) -> Evidence {
+fn unweighed(source: EvidenceSource, about: &ServiceId, text: String, at: Timestamp) -> Evidence {
     Evidence {
         id: String::new(),
         source,
         text,
         weight: 0.0,
         at,
+        about: Some(about.clone()),
     }
 }
 

@@ -298,9 +298,10 @@ impl<'a> Facts<'a> {
         Some((dependency, troubles.find(|one| any.contains(one))?))
     }
 
-    pub(super) fn job(&self) -> Option<ClientJob> {
+    /// Returns a Job that ran as the harm began, with the workload whose client it is.
+    pub(super) fn job(&self) -> Option<(&ServiceId, ClientJob)> {
         let mut ends = self.place.dependency.iter().chain([&self.place.origin]);
-        ends.find_map(|end| recent_job(end, self.harm.since, self.scene))
+        ends.find_map(|end| Some((end, recent_job(end, self.harm.since, self.scene)?)))
     }
 }
 

@@ -5,9 +5,11 @@ use super::facts::{Facts, describe_trouble};
 use super::{Force, Objection};
 use picket_core::action::{Action, Remediation, RemediationKind};
 use picket_core::change::{FieldChange, PathStep};
+use picket_core::clues::Clues;
 use picket_core::diagnosis::Diagnosis;
 use picket_core::error_runbook::End;
 use picket_core::facts::ServiceFacts;
+use picket_core::ids::ServiceId;
 use picket_core::kept_data::{damage, erasure};
 use picket_core::mitigation::Assessment;
 use picket_core::ports::{DiagnosisContext, Readings};
@@ -69,59 +71,67 @@ pub(crate) fn assess(facts: &Facts<'_>) -> Assessment {
         meaning: runbook.map(|known| known.meaning.clone()),
         runbook: runbook.map(|known| known.id.clone()),
         check: runbook.map(|known| known.check.clone()),
-        observations,
+        observations: observations.iter().map(|(text, _)| text.clone()).collect(),
+        observed: observations,
         parties: facts.parties(),
         log_patterns: log_patterns.take(SAVED_PATTERNS_MAX.1).collect(),
         ..Assessment::default()
     }
 }
 
-fn observations(facts: &Facts<'_>) -> Vec<String> {
+/// Returns each with the workloads whose teams may read it.
+fn observations(facts: &Facts<'_>) -> Vec<(String, Vec<ServiceId>)> {
     let (scene, place, mut all) = (facts.scene, &facts.place, Vec::new());
     let origin = place.origin.workload_name();
+    let of_origin = |text: String| (text, vec![place.origin.clone()]);
     if let Some(host) = &place.outside {
-        all.push(format!(
+        all.push(of_origin(format!(
             "{origin} calls {host:.80}, which is outside the cluster"
-        ));
+        )));
     } else if place.has_unknown_callee {
-        all.push(format!(
+        all.push(of_origin(format!(
             "The calls of {origin} go to no known workload, so probably outside the cluster"
-        ));
+        )));
     }
     if let Some(ratio) = facts.demand(&place.origin) {
-        all.push(format!("{origin} gets {ratio:.1} times its usual traffic"));
+        all.push(of_origin(format!(
+            "{origin} gets {ratio:.1} times its usual traffic"
+        )));
     }
-    let job = facts
-        .job()
-        .map(|job| format!("Job {:.80} ran as the trouble began", job.name));
+    let job = facts.job().map(|(client_of, job)| {
+        let text = format!("Job {:.80} ran as the trouble began", job.name);
+        (text, vec![client_of.clone()])
+    });
     if let Some(dependency) = &place.dependency {
         let name = dependency.workload_name();
+        let of_dependency = |text: String| (text, vec![dependency.clone()]);
         let troubles = scene.troubles(dependency).into_iter();
-        all.extend(troubles.map(|trouble| describe_trouble((dependency, trouble))));
-        all.extend(
-            scene
-                .is_down(dependency)
-                .then(|| format!("{name} has no ready pod")),
-        );
+        all.extend(troubles.map(|trouble| of_dependency(describe_trouble((dependency, trouble)))));
+        if scene.is_down(dependency) {
+            all.push(of_dependency(format!("{name} has no ready pod")));
+        }
         all.extend(job);
         let calls = scene
             .calls(&place.origin, dependency)
             .filter(|calls| calls.all >= 1.0);
-        all.extend(calls.map(|calls| format!("Calls from {origin} to {name}: {calls}")));
+        all.extend(calls.map(|calls| {
+            let ends = vec![place.origin.clone(), dependency.clone()];
+            (format!("Calls from {origin} to {name}: {calls}"), ends)
+        }));
         let others = facts.other_clients();
         let names = Vec::from_iter(others.iter().take(NAMES_MAX).map(|one| one.workload_name()));
         // A page may give the first observation as its reason, and this one would blame bystanders.
         if !names.is_empty() && !all.is_empty() {
-            all.push(format!(
+            all.push(of_dependency(format!(
                 "The other clients of {name} include {}",
                 names.join(", ")
-            ));
+            )));
         }
     } else {
         all.extend(job);
     }
-    let clues = scene.clues(&place.origin);
-    all.extend(clues.and_then(|clues| Some(format!("In {origin}, {}", clues.contrast()?))));
+    let contrast = scene.clues(&place.origin).and_then(Clues::contrast);
+    all.extend(contrast.map(|contrast| of_origin(format!("In {origin}, {contrast}"))));
     all
 }
 

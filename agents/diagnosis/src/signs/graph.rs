@@ -145,14 +145,13 @@ impl<'a> DiagnosticSignEvaluator<'a> {
     pub(super) fn observe_unrelated_services_deviating(&self) -> Observation {
         let name = &self.service.name;
         let others = self.unrelated_deviating_services();
-        let names: Vec<_> = others.iter().take(4).map(|s| s.name.as_str()).collect();
         self.observation_from_condition(
             others.len() >= COMMON_CAUSE_SERVICES_MIN,
             EvidenceSource::Graph,
             None,
             format!(
-                "{} degraded at the same time and neither call {name} nor are called by it",
-                names.join(", ")
+                "{} services degraded at the same time and neither call {name} nor are called by it",
+                others.len()
             ),
             format!("Picket found no cause that {name} shares with unrelated services"),
         )

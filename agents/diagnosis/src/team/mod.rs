@@ -73,12 +73,14 @@ pub(crate) fn cite_team_runbooks(
             .any(|evidence| evidence.text == text)
         {
             let id = format!("e{}", diagnosis.evidence.len() + 1);
+            let about = diagnosis.place().cloned();
             diagnosis.evidence.push(Evidence {
                 id,
                 source: EvidenceSource::Knowledge,
                 text,
                 weight: 0.0,
                 at: diagnosis.at,
+                about,
             });
         }
     }

@@ -75,7 +75,7 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine> Agent<B
             self.earlier_events
                 .describe_workload(&incident, service, findings, &changes)
         });
-        facts.extend(as_facts('s', joined, now));
+        facts.extend(as_facts('s', None, joined, now));
         let playbooks = self.add_playbook(case, &mut context, now);
         let mut remedies = self.profile.causes.iter().flat_map(|cause| cause.remedies);
         let sets_requests = remedies.any(|kind| *kind == RemediationKind::SetRequests);

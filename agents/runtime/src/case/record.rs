@@ -20,6 +20,7 @@ impl IncidentCase {
             text,
             weight: 0.0,
             at: diagnosis.at,
+            about: Some(self.incident.service.clone()),
         });
         diagnosis.evidence.extend(history);
         let remedy = diagnosis.verdict.remedy().map(|(_, action)| action);

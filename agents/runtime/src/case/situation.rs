@@ -113,6 +113,7 @@ impl IncidentCase {
         let stake = incident.outage().map_or(stake, |_| Stake::Outage);
         let trouble = Trouble {
             is_shared: !faults.map(|a| &a.service).chain(place).all(is_own),
+            teams: incident.teams(self.diagnosis.as_ref(), &self.suspicion.suspects),
             has_asked: self.has_action_gone_wrong(),
             ..Trouble::new(stake, signs.unwrap_or_default(), incident.opened_at)
         };

@@ -56,8 +56,8 @@ impl ClusterView {
         let connections = self
             .detector
             .describe_failed_connections(&incident.services);
-        as_facts('k', api.cloned(), now)
-            .chain(as_facts('n', connections, now))
+        as_facts('k', Some(incident.service.clone()), api.cloned(), now)
+            .chain(as_facts('n', None, connections, now))
             .collect()
     }
 

@@ -4,9 +4,7 @@ use super::answerer::DiagnosisSender;
 use super::finding::AlertDiagnosis;
 use crate::routing::confine::confine_answer;
 use crate::routing::routes::Routes;
-use crate::routing::surroundings::Surroundings;
 use picket_core::ports::PortResult;
-use tokio::sync::watch;
 
 /// Sends only what the readers of `sender` may know.
 pub struct Confined<A> {
@@ -14,7 +12,6 @@ pub struct Confined<A> {
     /// The receiver whose channel gets the answers; `None` if Picket cannot tell who reads them.
     pub receiver: Option<String>,
     pub routes: Routes,
-    pub surroundings: watch::Receiver<Surroundings>,
 }
 
 impl<A: DiagnosisSender> DiagnosisSender for Confined<A> {
@@ -22,7 +19,7 @@ impl<A: DiagnosisSender> DiagnosisSender for Confined<A> {
 
     async fn answer(&self, finding: &AlertDiagnosis) -> PortResult<()> {
         let receiver = self.receiver.as_deref();
-        let shown = confine_answer(finding, receiver, &self.routes, &self.surroundings.borrow());
+        let shown = confine_answer(finding, receiver, &self.routes);
         let Some(shown) = shown else {
             let incident = &finding.incident.id;
             tracing::info!(%incident, receiver, "not answering an alert outside the receiver's routes");

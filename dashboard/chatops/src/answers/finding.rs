@@ -7,6 +7,7 @@ use picket_core::diagnosis::{Abstention, Verdict};
 use picket_core::incident::{Incident, IncidentStatus};
 use picket_core::incident_record::IncidentRecord;
 use picket_core::words::{IncidentWords, describe_repair};
+use std::sync::Arc;
 
 /// Maximum number of alert names per incident to look up in Slack or Alertmanager.
 const ALERT_NAMES_MAX: usize = 8;
@@ -16,6 +17,8 @@ const SENTENCE_CHARS_MAX: usize = 1500;
 #[derive(Clone, Debug, PartialEq)]
 pub struct AlertDiagnosis {
     pub incident: Incident,
+    /// From which each team gets its own words.
+    pub record: Arc<IncidentRecord>,
     /// Identifies the diagnosis by its cause and the location of the cause.
     pub verdict: String,
     /// The diagnosis on one line, without markup.
@@ -45,17 +48,22 @@ impl AlertDiagnosis {
             } => return None,
             _ => record.needs_person_since.map(|_| "none".to_owned())?,
         };
+        Some(Self::new(record, verdict))
+    }
+
+    pub(crate) fn new(record: &IncidentRecord, verdict: String) -> Self {
         let words = IncidentWords::of(record);
-        let repair = diagnosis.verdict.remedy();
+        let repair = record.diagnosis.as_ref().and_then(|d| d.verdict.remedy());
         let repair = repair.map(|(_, action)| describe_repair(action, Some(record)));
         let end = (words.next().map(|next| format!(" Next: {next}")))
             .or(repair.map(|repair| format!(" Repair: {repair}.")));
         let sentence = words.text() + &end.unwrap_or_default();
-        Some(Self {
-            incident: incident.clone(),
+        Self {
+            incident: record.incident.clone(),
+            record: Arc::new(record.clone()),
             verdict,
             sentence: sanitize_line(&sentence, SENTENCE_CHARS_MAX),
-        })
+        }
     }
 
     /// Returns the names of the incident's alerts, the oldest first.

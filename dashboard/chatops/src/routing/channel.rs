@@ -131,7 +131,7 @@ impl ChannelOpener {
             receiver: to.name.clone(),
             routes: self.routes.clone(),
             surroundings: self.surroundings.subscribe(),
-            wall: self.clocks.wall.clone(),
+            clocks: self.clocks.clone(),
             waits_again_at_ms: AtomicI64::new(0),
             record_delivery: self.record_delivery.clone(),
         })
@@ -177,7 +177,7 @@ pub(crate) struct Channel {
     receiver: String,
     routes: Routes,
     surroundings: watch::Receiver<Surroundings>,
-    wall: Clock,
+    clocks: ServiceClocks,
     waits_again_at_ms: AtomicI64,
     record_delivery: Arc<OnceLock<RecordDelivery>>,
 }
@@ -190,18 +190,17 @@ impl Channel {
                 .entry()
                 .is_some_and(|one| !one.proposal.is_requested()),
         };
-        let is_paused = (self.wall)().0 < self.waits_again_at_ms.load(Ordering::Relaxed);
+        let is_paused = (self.clocks.wall)().0 < self.waits_again_at_ms.load(Ordering::Relaxed);
         if !has_incident || is_paused || self.routes.shows_everything(&self.receiver) {
             return;
         }
         let mut surroundings = self.surroundings.clone();
-        let known =
-            surroundings.wait_for(|all| all.names.is_some() && parties_of(subject, all).is_some());
+        let known = surroundings.wait_for(|all| parties_of(subject, all).is_some());
         if tokio::time::timeout(WAIT_FOR_INCIDENT, known)
             .await
             .is_err()
         {
-            let again_at = (self.wall)().plus_ms(PAUSE_OF_WAITS_MS);
+            let again_at = (self.clocks.wall)().plus_ms(PAUSE_OF_WAITS_MS);
             self.waits_again_at_ms.store(again_at.0, Ordering::Relaxed);
         }
     }
@@ -252,7 +251,8 @@ impl Channel {
                 update.id = format!("{}|{}", update.id, update.step.key).into();
             }
         }
-        confine(subject, &self.receiver, &self.routes, &surroundings)
+        let now = (self.clocks.run)();
+        confine(subject, &self.receiver, &self.routes, &surroundings, now)
     }
 
     /// Takes the subject as the receiver has read it, so that the page counts for that team.

@@ -6,6 +6,7 @@ use crate::bridge::decide::NotificationChannel;
 use crate::settings::ChatOpsSettings;
 use picket_core::coordination::LedgerEntry;
 use picket_core::ids::{AgentKind, ClusterName, ServiceId};
+use picket_core::readers::{Reader, Sharing};
 use picket_core::selector::Selector;
 use picket_core::severity::Severity;
 use std::collections::{BTreeMap, BTreeSet};
@@ -50,6 +51,10 @@ fn covers(selector: &Selector, place: &ServiceId) -> bool {
         && (selector.workloads.is_empty() || !place.name.is_empty())
 }
 
+fn is_beside(own: &ServiceId, other: &ServiceId) -> bool {
+    own.has_team() && own.cluster == other.cluster && own.namespace == other.namespace
+}
+
 /// Which messages a receiver's channels can take.
 #[derive(Copy, Clone, Debug, PartialEq, Eq)]
 enum Reach {
@@ -67,6 +72,7 @@ enum Reach {
 pub struct Routes {
     list: Arc<Vec<(Selector, Route)>>,
     reach: Arc<BTreeMap<String, Reach>>,
+    sharing: Sharing,
 }
 
 impl Routes {
@@ -76,7 +82,7 @@ impl Routes {
         let all = routes.iter().map(|one| (one.selector(), one.clone()));
         Self {
             list: Arc::new(all.collect()),
-            reach: Arc::default(),
+            ..Self::default()
         }
     }
 
@@ -84,6 +90,7 @@ impl Routes {
     #[must_use]
     pub fn of(settings: &ChatOpsSettings) -> Self {
         let mut routes = Self::new(&settings.routes);
+        routes.sharing = settings.sharing;
         for receiver in settings.all_receivers() {
             routes.set_channels(&receiver, &receiver.channels());
         }
@@ -169,10 +176,7 @@ impl Routes {
         if severities.into_iter().any(is_unmatched) {
             used.insert(DEFAULT_RECEIVER);
         }
-        let is_covered = matches!(
-            self.reach_of(DEFAULT_RECEIVER),
-            Reach::Everything | Reach::Alerts
-        );
+        let is_covered = self.has_channel(DEFAULT_RECEIVER);
         used.into_iter()
             .filter(|name| self.reach_of(name) == Reach::Missing)
             .map(|name| Gap {
@@ -193,6 +197,26 @@ impl Routes {
     pub fn shows(&self, receiver: &str, place: &ServiceId) -> bool {
         let mut own = self.list.iter().filter(|(_, one)| one.receiver == receiver);
         receiver == DEFAULT_RECEIVER || own.any(|(selector, _)| covers(selector, place))
+    }
+
+    /// Returns the receiver as the reader of a message about `own`. A route for one workload opens
+    /// the rest of its namespace only in such messages.
+    pub(crate) fn reader<'a>(&'a self, receiver: &'a str, own: &'a ServiceId) -> Reader<'a> {
+        let reads =
+            move |workload: &ServiceId| self.shows(receiver, workload) || is_beside(own, workload);
+        Reader::new(reads, self.sharing)
+    }
+
+    pub(crate) fn reader_of_namespace<'a>(&self, own: &'a ServiceId) -> Reader<'a> {
+        Reader::new(move |workload| is_beside(own, workload), self.sharing)
+    }
+
+    pub(crate) const fn sharing(&self) -> Sharing {
+        self.sharing
+    }
+
+    pub(crate) fn has_channel(&self, receiver: &str) -> bool {
+        matches!(self.reach_of(receiver), Reach::Everything | Reach::Alerts)
     }
 
     #[must_use]

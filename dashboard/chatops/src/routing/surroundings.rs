@@ -1,126 +1,91 @@
-//! Which workloads each incident involves, which others exist, and what is muted.
+//! What each incident says, whom it affects, and what is muted.
 
 use super::routes::Routes;
 use picket_core::ids::{AgentKind, EntryId, IncidentId, ServiceId};
 use picket_core::incident::IncidentStatus;
 use picket_core::incident_record::IncidentRecord;
 use picket_core::investigation::PublishedInvestigation;
-use picket_core::pages::Need;
-use picket_core::steering::Steering;
+use picket_core::pages::{Need, ProblemPage};
+use picket_core::readers::Sharing;
+use picket_core::steering::{IncidentRef, Steering};
 use picket_core::time::Timestamp;
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 /// Beyond this many incidents, the older half of those that have ended is forgotten. A later message
-/// about one of them says that its details are left out.
+/// about one of them has no details.
 const INCIDENTS_MAX: usize = 8192;
 
 /// What the bus says about incidents and workloads, and the coordinator about mutes.
 #[derive(Clone, Debug, Default)]
 pub struct Surroundings {
     pub incidents: BTreeMap<IncidentId, Parties>,
-    /// `None` until the bus has been read.
-    pub names: Option<FleetNames>,
     /// With the coordinator's present time. Nothing is muted until it has answered.
     pub mutes: Option<(Steering, Timestamp)>,
     /// Without their steps, and only until their incident ends. One may arrive before its incident.
     pub investigations: BTreeMap<IncidentId, PublishedInvestigation>,
 }
 
-/// The workloads, Services and nodes of all clusters.
-#[derive(Clone, Debug, Default)]
-pub struct FleetNames {
-    /// Each namespace, as a service without a name.
-    pub(super) namespaces: BTreeSet<ServiceId>,
-    /// By their name up to its first dot, because a dot ends a word.
-    pub(super) by_name: BTreeMap<String, Vec<ServiceId>>,
-}
-
-impl FleetNames {
-    pub fn add_all(&mut self, found: impl IntoIterator<Item = ServiceId>) {
-        for one in found {
-            let namespace = ServiceId::new(one.cluster.clone(), &one.namespace, "");
-            self.namespaces.insert(namespace);
-            let name = one.workload_name().split('.').next().unwrap_or_default();
-            let namesakes = self.by_name.entry(name.to_owned()).or_default();
-            if let Err(at) = namesakes.binary_search(&one) {
-                namesakes.insert(at, one);
-            }
-        }
-    }
-}
-
-/// The workloads of an incident. The sets only grow, because a page keeps its first words.
+/// An incident and its workloads.
 #[derive(Clone, Debug, Default)]
 pub struct Parties {
     pub agent: Option<AgentKind>,
-    /// Those whose teams are paged: the harmed ones, and the one with the fault.
-    pub affected: BTreeSet<ServiceId>,
-    /// Those whose state, changes or output a text may retell without their name.
-    pub retold: BTreeSet<ServiceId>,
-    /// All that a text may call by their bare name.
-    pub named: BTreeSet<ServiceId>,
-    /// The entries whose diagnoses are part of these sets.
+    /// Its newest record, until it ends.
+    pub record: Option<Arc<IncidentRecord>>,
+    /// Those whose teams are paged, in the order in which they came. The list only grows, because a
+    /// team that has got the page must hear of its end.
+    pub affected: Vec<ServiceId>,
+    /// The entries that its records have named.
     pub entries: BTreeSet<EntryId>,
-    /// What is wrong with a node or the cluster. It names no workload.
-    pub shared_fault: Option<String>,
     pub has_recovered: bool,
     pub ended_at: Option<Timestamp>,
 }
 
+impl Parties {
+    pub fn add_affected(&mut self, workload: ServiceId) {
+        if !self.affected.contains(&workload) {
+            self.affected.push(workload);
+        }
+    }
+}
+
 impl Surroundings {
-    /// Adds a version of an incident. `named` are all services that the record names.
-    pub fn add(&mut self, record: &IncidentRecord, named: &[&ServiceId]) {
+    /// Adds a version of an incident.
+    pub fn add(&mut self, record: IncidentRecord) {
         let incident = &record.incident;
         let parties = self.incidents.entry(incident.id.clone()).or_default();
-        (parties.agent, parties.has_recovered) = (Some(incident.agent), record.has_recovered);
+        parties.agent = Some(incident.agent);
+        parties.has_recovered = record.has_recovered;
         parties.ended_at =
             (incident.status == IncidentStatus::Resolved).then_some(incident.updated_at);
-        let fault = incident.shared_fault().and_then(|one| one.fault.as_ref());
-        parties.shared_fault = fault.map(|fault| fault.present.clone());
-        parties.entries.extend(record.entry.clone());
+        let offers = record.details().same_change.iter();
+        let offers = offers.filter_map(|broken| broken.offer.clone());
+        parties.entries.extend(offers.chain(record.entry.clone()));
+        for workload in record.paged_workloads() {
+            parties.add_affected(workload);
+        }
         if parties.ended_at.is_some() {
             self.investigations.remove(&incident.id);
-        }
-        parties.named.extend(named.iter().copied().cloned());
-
-        let mut retold = vec![&incident.service];
-        retold.extend(record.diagnosis.as_ref().and_then(|one| one.place()));
-        let harmed = (incident.anomalies.iter())
-            .filter(|one| one.confirmed_harm().is_some() || one.is_down());
-        // The observer lists only workloads that are broken.
-        let broken = incident.services.iter().filter(|_| record.is_from_api());
-        let harmed = harmed.map(|anomaly| &anomaly.service).chain(broken);
-        let affected = harmed.chain(retold.iter().copied());
-        (parties.affected).extend(affected.filter(|one| !one.namespace.is_empty()).cloned());
-
-        if let Some(diagnosis) = &record.diagnosis {
-            retold.extend(
-                diagnosis
-                    .verdict
-                    .remedy()
-                    .map(|(_, action)| &action.service),
-            );
-            retold.extend(diagnosis.details.new_error.iter().map(|(one, _)| one));
-            if let Some(assessment) = &diagnosis.details.assessment {
-                retold.push(&assessment.place);
-                retold.extend(assessment.error.iter().map(|(one, _)| one));
-                retold.extend(assessment.log_patterns.iter().map(|(one, _)| one));
-            }
-        }
-        parties.retold.extend(retold.into_iter().cloned());
-        for suspect in &record.suspects {
-            let object = &suspect.change.object;
-            let namespace = match object.kind.as_str() {
-                "Namespace" => object.name.as_str(),
-                _ => object.namespace.as_str(),
-            };
-            let changed = ServiceId {
-                namespace: namespace.to_owned(),
-                ..suspect.workload.clone()
-            };
-            parties.retold.extend([suspect.workload.clone(), changed]);
+            parties.record = None;
+        } else {
+            parties.record = Some(Arc::new(record));
         }
         self.forget_ended();
+    }
+
+    /// Returns true if a mute keeps the page from the team of this workload.
+    pub(super) fn is_muted(&self, page: &ProblemPage, workload: &ServiceId) -> bool {
+        let Some((steering, now)) = self.mutes.as_ref().filter(|_| !page.is_about_action) else {
+            return false;
+        };
+        let incident = IncidentRef {
+            id: page.incident.clone(),
+            service: workload.clone(),
+            agent: page.context.agent.unwrap_or(AgentKind::Sre),
+        };
+        let worsened_at = page.context.worsened_at.max(page.context.cut_off_at);
+        let mut mutes = steering.mutes_of(&incident, page.since, worsened_at, *now);
+        mutes.next().is_some()
     }
 
     /// Adds what a model has found about an incident that has not ended.
@@ -163,7 +128,9 @@ impl Surroundings {
             (service.cluster == own.cluster && service.namespace == own.namespace)
                 || routes.shows(receiver, &namespace)
         };
-        (routes.shows(receiver, own) && others.iter().all(shows_namespace)).then_some(found)
+        let reads_all = routes.shows(receiver, own) && others.iter().all(shows_namespace);
+        // A conclusion only follows a page, so its receiver has a part in the incident.
+        (reads_all || routes.sharing() == Sharing::Everything).then_some(found)
     }
 
     /// Returns false while no incident has been read from the bus.
@@ -189,7 +156,7 @@ impl Surroundings {
     pub fn complete(&self, needs: &mut [Need]) {
         for need in needs.iter_mut().filter(|need| need.page.over_at.is_none()) {
             if let Some(parties) = self.incidents.get(&need.page.incident) {
-                need.affected.clone_from(&parties.affected);
+                need.affected = parties.affected.iter().cloned().collect();
                 need.page.context.agent = parties.agent.or(need.page.context.agent);
             }
         }

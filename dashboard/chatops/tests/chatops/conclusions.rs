@@ -11,7 +11,7 @@ use picket_chatops::bridge::pending::{MessageSubject, QueueItem};
 use picket_chatops::bridge::queue::{ChannelQueue, ChannelSender};
 use picket_chatops::bridge::sent_log::SentMessageLogFile;
 use picket_chatops::bridge::worker::{ChannelWorker, RetryDelays};
-use picket_chatops::routing::surroundings::{FleetNames, Parties};
+use picket_chatops::routing::surroundings::Parties;
 use picket_chatops::settings::ChatOpsSettings;
 use picket_chatops::slack::button::ButtonAction;
 use picket_chatops::slack::client::PostedMessageRef;
@@ -77,7 +77,6 @@ async fn setup() -> (Setup, ChatOpsSettings) {
     };
     setup.edit_surroundings(|all| {
         all.incidents = [("inc-3".into(), parties)].into();
-        all.names = Some(FleetNames::default());
     });
     (setup, settings)
 }

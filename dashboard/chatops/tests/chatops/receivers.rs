@@ -13,15 +13,17 @@ use picket_chatops::bridge::problems::ProblemUpdate;
 use picket_chatops::routing::channel::ChannelOpener;
 use picket_chatops::routing::confine::confine;
 use picket_chatops::routing::routes::{Event, Routes};
-use picket_chatops::routing::surroundings::{FleetNames, Parties, Surroundings};
+use picket_chatops::routing::surroundings::Surroundings;
 use picket_chatops::service::{AlertReplyContext, ChatOps};
 use picket_chatops::settings::ChatOpsSettings;
 use picket_chatops::summary::MessageContent;
 use picket_core::access::Bindings;
 use picket_core::diagnosis::Verdict;
 use picket_core::ids::{Principal, ServiceId};
+use picket_core::incident_record::IncidentRecord;
 use picket_core::ledger::EntryState;
 use picket_core::pages::{PageContext, ProblemPage, Step, StepKind, Told};
+use picket_core::readers::Sharing;
 use picket_core::requested::ActionRequest;
 use picket_core::selector::Selector;
 use picket_core::severity::Severity;
@@ -29,6 +31,8 @@ use picket_core::steering::{Mute, MuteRequest, MutedPages, Steering};
 use picket_core::words::PageLines;
 use picket_test_kit::eventually;
 use picket_test_kit::http::response;
+use picket_test_kit::{assert_has, assert_lacks};
+use serde_json::json;
 use std::sync::Arc;
 
 const ROUTES: &str = "routes: [{receiver: pay, namespaces: 'pay-*'}, {receiver: shop, clusters: [east], namespaces: [shop]}]";
@@ -49,27 +53,38 @@ fn three_receivers(setup: &Setup) -> ChatOpsSettings {
     parse(&format!("receivers: [{}]\n{ROUTES}", receivers.join(", ")))
 }
 
-/// An incident of `cart` and `ledger`, with the fault in `fault`.
-fn shared_incident(fault: &str) -> Surroundings {
-    let both = ["east/shop/cart", "east/pay-eu/ledger"].map(service);
-    let parties = Parties {
-        affected: both.clone().into(),
-        named: both.into(),
-        retold: [service(fault)].into(),
-        entries: ["act-1".into()].into(),
-        has_recovered: true,
-        ..Parties::default()
+/// An incident in which `cart` and `ledger` fail, each with an error of its own.
+fn shared_record(fault: &str) -> IncidentRecord {
+    let (cart, ledger) = ("east/shop/cart", "east/pay-eu/ledger");
+    let anomaly = |service: &str| {
+        json!({
+            "service": service, "symptom": "error_rate_high", "detector": "baseline", "series": "errors",
+            "score": 9.0, "direction": "up", "value": 0.5, "expected": 0.0, "onset": START_TIME, "last_seen": START_TIME,
+            "harm": {"urgency": "page", "goes_on": true, "bad": 50.0, "all": 100.0},
+        })
     };
-    let all = "east/shop/db east/shop/report-ui east/batch/db east/batch/CronJob/report \
-               east/batch/dns west/shop/Service/stock east/default/Service/kubernetes \
-               east/picket/picket-agent east/_/Node/n-1";
-    let mut names = FleetNames::default();
-    names.add_all(all.split(' ').map(service));
-    Surroundings {
-        incidents: [("inc-3".into(), parties)].into(),
-        names: Some(names),
-        ..Surroundings::default()
-    }
+    let incident = json!({
+        "id": "inc-3", "agent": "sre", "fingerprint": "f", "service": fault, "services": [fault, cart, ledger], "severity": 1,
+        "opened_at": START_TIME, "onset": START_TIME, "updated_at": START_TIME, "status": "open",
+        "anomalies": [anomaly(cart), anomaly(ledger)], "subgraph": [],
+    });
+    let details = json!({
+        "is_filled": true, "is_masked": true, "quoted": [],
+        "new_error": [ledger, "no such table"], "errors_of_sufferers": [[cart, "the basket is empty"]],
+    });
+    let diagnosis = json!({
+        "incident": "inc-3", "at": START_TIME, "confidence": 0.0, "evidence": [], "ranking": [], "documents": [], "reasoner": "evidence",
+        "verdict": {"verdict": "abstained", "why": {"reason": "unknown_cause"}},
+        "sentence": "", "latency_ms": 1.0, "cost_usd": 0.0, "details": details,
+    });
+    let record = json!({"incident": incident, "diagnosis": diagnosis, "entry": "act-1", "needs_person_since": START_TIME});
+    serde_json::from_value(record).unwrap()
+}
+
+fn knowing(record: IncidentRecord) -> Surroundings {
+    let mut surroundings = Surroundings::default();
+    surroundings.add(record);
+    surroundings
 }
 
 pub fn problem(workload: &str) -> ProblemPage {
@@ -84,7 +99,10 @@ pub fn problem(workload: &str) -> ProblemPage {
         sent_by_agent: false,
         has_recovered: false,
         is_about_action: false,
-        context: PageContext::default(),
+        context: PageContext {
+            sources: Some([service(workload)].into()),
+            ..PageContext::default()
+        },
     }
 }
 
@@ -141,59 +159,38 @@ fn mistakes_name_their_key() {
 }
 
 #[test]
-fn sentences_about_other_teams_are_left_out() {
+fn a_request_for_approval_keeps_its_cost_and_retells_only_the_teams_own_facts() {
     let routes = Routes::new(&parse(ROUTES).routes);
-    let shown = |sentence: &str, receiver: &str, surroundings: &Surroundings| {
+    let shared = knowing(shared_record("east/shop/cart"));
+    for (receiver, surroundings, has, lacks) in [
+        ("shop", &shared, "the basket is empty", "no such table"),
+        (
+            "shop",
+            &Surroundings::default(),
+            "has the reason",
+            "no such table",
+        ),
+        ("default", &shared, "no such table", "the basket is empty"),
+    ] {
         let mut entry = entry_awaiting_approval("act-1");
-        entry.proposal.sentence = format!("cart leaks. {sentence}");
-        let subject = confine(subject_of(entry), receiver, &routes, surroundings);
-        subject.entry().unwrap().proposal.sentence.clone()
-    };
-    let own_fault = shared_incident("east/shop/cart");
-    for (sentence, is_shown) in [
-        ("A batch of east/shop/cart fails.", true),
-        ("Its db and report-ui-5d8 on n-1 have no DNS.", true),
-        ("Kubernetes keeps the label picket.dev/tier.", true),
-        ("It logs: Report refuses.", false),
-        ("It logs: STOCK_URL is not set.", false),
-        ("It waits for report-29-x2.", false),
-        ("Ledger fails 38 % of its calls.", false),
-        ("The pod ledger-5d8-x2 restarted.", false),
-        ("It cannot reach db.batch.svc:5432.", false),
-        ("It waits for the action on east/batch/report.", false),
-        ("A lease is held in batch.", false),
-        ("It made west/shop/cart worse.", false),
-    ] {
-        let text = shown(sentence, "shop", &own_fault);
-        assert!(text.starts_with("cart leaks."), "{text}");
-        assert_eq!(text.contains(sentence), is_shown, "{text}");
-        assert_ne!(text.contains("left out"), is_shown, "{text}");
-    }
-    let text = shown("http://stock:80 is down.", "shop", &own_fault);
-    assert!(text.contains("http://(hidden):80 is down."), "{text}");
-    for unsafe_to_tell in [
-        shared_incident("east/pay-eu/ledger"),
-        Surroundings::default(),
-    ] {
-        assert!(!shown("", "shop", &unsafe_to_tell).contains("leaks"));
-        assert!(shown("", "default", &unsafe_to_tell).contains("leaks"));
+        entry.proposal.sentence = "ledger logs no such table. Cost: It erases files.".to_owned();
+        let subject = confine(
+            subject_of(entry),
+            receiver,
+            &routes,
+            surroundings,
+            START_TIME,
+        );
+        let sentence = &subject.entry().unwrap().proposal.sentence;
+        assert_has(sentence, &[has, "Cost: It erases files."]);
+        assert_lacks(sentence, &[lacks]);
     }
 }
 
-#[test]
-fn a_node_is_no_other_team() {
-    let (routes, node) = (Routes::new(&parse(ROUTES).routes), "east/_/Node/n-1");
-    let page = ProblemPage {
-        summary: "Node n-1 is full. ledger slows.".into(),
-        context: PageContext {
-            lines: Some(Box::new(PageLines {
-                also: vec!["east/pay-eu/ledger is hit by the same change".to_owned()],
-                ..PageLines::new("Node n-1 is full", "A pod takes its CPU. ledger slows.")
-            })),
-            ..PageContext::default()
-        },
-        ..problem(node)
-    };
+/// Returns the page about a fault as the receiver `shop` gets it.
+fn page_for_shop(surroundings: &Surroundings, fault: &str, sharing: Sharing) -> String {
+    let mut page = problem(fault);
+    page.context.lines = Some(Box::new(PageLines::new("ledger fails", "no such table")));
     let step = Step {
         kind: StepKind::Send,
         key: 1,
@@ -213,20 +210,69 @@ fn a_node_is_no_other_team() {
         page,
     };
     let subject = MessageSubject::Problem(Box::new(ProblemUpdate::new(step, None)));
-    let mut namesakes = shared_incident(node);
-    let parties = namesakes.incidents.values_mut().next().unwrap();
-    parties.named.insert(service("east/pay-eu/cart"));
-    parties.shared_fault = Some("Node n-1 is full".into());
-    let bare = confine(subject.clone(), "shop", &routes, &namesakes);
-    let bare = MessageContent::for_subject(MessageKind::Page, &bare, START_TIME);
-    assert!(bare.body.starts_with("Node n-1 is full."), "{bare:?}");
-    assert!(!format!("{bare:?}").contains("ledger"), "{bare:?}");
+    let mut settings = parse(ROUTES);
+    settings.sharing = sharing;
+    settings.webhook.url = picket_core::secret::Secret::new("https://hook.example");
+    let subject = confine(
+        subject,
+        "shop",
+        &Routes::of(&settings),
+        surroundings,
+        START_TIME,
+    );
+    format!(
+        "{:?}",
+        MessageContent::for_subject(MessageKind::Page, &subject, START_TIME)
+    )
+}
 
-    let subject = confine(subject, "shop", &routes, &shared_incident(node));
-    let shown = MessageContent::for_subject(MessageKind::Page, &subject, START_TIME);
-    assert_eq!(shown.title, "Sev-1 east/shop/cart: Node n-1 is full");
-    assert!(shown.body.starts_with("A pod takes its CPU."), "{shown:?}");
-    assert!(!format!("{shown:?}").contains("ledger"), "{shown:?}");
+#[test]
+fn a_team_that_suffers_learns_its_error_the_dependency_and_who_was_told() {
+    let ledger = "east/pay-eu/ledger";
+    let mut surroundings = knowing(shared_record(ledger));
+    let page = page_for_shop(&surroundings, ledger, Sharing::OwnPart);
+    let told = "Picket has paged the team of namespace pay-eu (pay)";
+    assert_has(
+        &page,
+        &[
+            "Sev-1 east/shop/cart",
+            "the basket is empty",
+            "lies in pay-eu/ledger",
+            told,
+        ],
+    );
+    assert_lacks(&page, &["no such table", "logs ledger"]);
+
+    let page = page_for_shop(&surroundings, ledger, Sharing::Everything);
+    assert_has(&page, &["no such table"]);
+
+    surroundings.mutes = Some((mute("pay-eu"), START_TIME));
+    let page = page_for_shop(&surroundings, ledger, Sharing::OwnPart);
+    assert_has(&page, &["reaches nobody in the team of namespace pay-eu"]);
+}
+
+#[test]
+fn a_team_learns_what_is_wrong_with_a_node_but_not_who_else_suffers() {
+    let node = "east/_/Node/n-1";
+    let mut record = shared_record(node);
+    let fault = json!({
+        "service": node, "symptom": "shared_fault", "detector": "direct", "series": "Node n-1 is full: ledger takes its CPU",
+        "score": 9.0, "direction": "up", "value": 2.0, "expected": 0.0, "onset": START_TIME, "last_seen": START_TIME,
+        "fault": {"present": "Node n-1 is full", "past": "", "detail": "ledger takes its CPU"},
+    });
+    record
+        .incident
+        .anomalies
+        .push(serde_json::from_value(fault).unwrap());
+    let page = page_for_shop(&knowing(record), node, Sharing::OwnPart);
+    assert_has(
+        &page,
+        &[
+            "Sev-1 east/shop/cart: Node n-1 is full",
+            "the platform team (default)",
+        ],
+    );
+    assert_lacks(&page, &["ledger", "pay-eu"]);
 }
 
 /// Mutes a namespace for a minute from `START_TIME`.
@@ -277,7 +323,13 @@ fn a_team_reads_who_has_requested_an_action_and_why() {
     (entry.proposal, entry.requested_by) =
         (request.to_proposal(START_TIME), Some("user:kim".to_owned()));
     let routes = Routes::new(&parse(ROUTES).routes);
-    let subject = confine(subject_of(entry), "shop", &routes, &Surroundings::default());
+    let subject = confine(
+        subject_of(entry),
+        "shop",
+        &routes,
+        &Surroundings::default(),
+        START_TIME,
+    );
     let shown = MessageContent::for_subject(MessageKind::Ask, &subject, START_TIME);
     assert_eq!(shown.footer, "act-1, requested by user:kim");
     assert!(shown.body.contains("a stale cache"), "{shown:?}");
@@ -291,7 +343,7 @@ async fn two_teams_get_their_own_messages_and_a_stop_while_a_third_receiver_is_d
     let mut settings = three_receivers(&setup);
     settings.dashboard_url = "https://picket.example".into();
     mock.set_down("/default", true);
-    setup.edit_surroundings(|all| *all = shared_incident("east/pay-eu/ledger"));
+    setup.edit_surroundings(|all| *all = knowing(shared_record("east/pay-eu/ledger")));
     setup.add_page(problem("east/pay-eu/ledger"));
     setup.add_page(ProblemPage {
         incident: "inc-4".into(),
@@ -338,10 +390,7 @@ async fn two_teams_get_their_own_messages_and_a_stop_while_a_third_receiver_is_d
         "shop east/shop/cart true",
     ];
     assert_eq!(records, expected);
-    for (path, foreign) in [
-        ("/shop", "pay-eu ledger table batch report"),
-        ("/pay", "shop cart batch"),
-    ] {
+    for (path, foreign) in [("/shop", "table batch report"), ("/pay", "shop cart batch")] {
         let all = format!("{:?}", mock.requests(path).await);
         assert!(!foreign.split(' ').any(|word| all.contains(word)), "{all}");
     }
@@ -456,7 +505,6 @@ async fn an_answer_to_an_alert_says_nothing_about_another_team() {
     let bus = InMemoryBus::default();
     publish(&bus, &record).await;
 
-    setup.edit_surroundings(|all| *all = shared_incident("east/pay-eu/ledger"));
     let context = AlertReplyContext {
         bus,
         service_of: Arc::new(|_, _| ServiceId::default()),

@@ -140,7 +140,8 @@ pub async fn call_tool(
     Path(name): Path<String>,
     Json(arguments): Json<Map<String, Value>>,
 ) -> Reply<ToolResult> {
-    let (server, scope) = (&*caller.server, Scope::of_caller(caller.access.clone()));
+    let server = &*caller.server;
+    let scope = Scope::of_caller(caller.access.clone()).with_sharing(server.sharing);
     let (scope, arguments) = (
         scope.with_reach(reach_of(&caller)),
         Value::Object(arguments),
@@ -161,7 +162,8 @@ pub async fn ask(caller: Caller, Json(asked): Json<Question>) -> Reply<Answer> {
         let message = format!("Ask a question of 1 to {QUESTION_CHARS_MAX} characters.");
         return Err(Failure::bad_request(message));
     }
-    let (server, scope) = (&*caller.server, Scope::of_caller(caller.access.clone()));
+    let server = &*caller.server;
+    let scope = Scope::of_caller(caller.access.clone()).with_sharing(server.sharing);
     let mut answer = Answer::default();
     // Questions spend the budget that diagnoses need.
     let may_spend = caller.access.role() >= Some(Role::Approver);

@@ -102,7 +102,7 @@ pub fn find(
     let live = view.whole_investigation(record.incident.id.as_str());
     let published = live.or(parts.investigation.as_ref()).cloned();
     let found = investigation_of(record, published)?;
-    sees_investigation(&view.access, &record.incident, &found).then_some(found)
+    sees_investigation(&view.access, view.sharing, record, &found).then_some(found)
 }
 
 pub fn mark_of(run: &Investigation, parts: &IncidentParts) -> Option<Judgement> {

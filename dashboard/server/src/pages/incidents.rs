@@ -34,8 +34,7 @@ use picket_dashboard_api::incidents::{
 use picket_dashboard_api::list::{ListQuery, Page};
 use picket_dashboard_api::services::Graph;
 use picket_store::{
-    IncidentParts, ListedIncident, OwnPart, PageQuery, RecordPage, StoreClient as _,
-    restrict_curves, restrict_incident,
+    IncidentParts, ListedIncident, PageQuery, RecordPage, StoreClient as _, restrict_curves,
 };
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -115,7 +114,7 @@ pub fn to_incident(view: &View, listed: ListedIncident) -> Option<Incident> {
     view.incident(&listed.record, listed.decision.map(from_decision).as_ref())
 }
 
-/// Returns an incident of the caller's team, what else the store has about it, and why the store
+/// Returns an incident that the caller's team owns, what else the store has about it, and why the store
 /// did not answer.
 pub async fn find(
     caller: &Caller,
@@ -128,13 +127,15 @@ pub async fn find(
 }
 
 /// Like [`find`], but also returns the whole of an incident of which the caller may see only a part.
-async fn find_shared(
+pub async fn find_shared(
     caller: &Caller,
     view: &View,
     id: &str,
 ) -> Result<(IncidentRecord, IncidentParts, String), Failure> {
-    let is_shown =
-        |one: &IncidentRecord| view.owns(one) || OwnPart::of(one, &view.access).is_some();
+    let is_shown = |record: &IncidentRecord| {
+        let reader = view.reader(record.incident.agent);
+        record.workload_of(&reader).is_some()
+    };
     let live = view.whole_incident(id).filter(|one| is_shown(one)).cloned();
     let opened_since = live.as_ref().map(|one| one.incident.opened_at);
     let stored = caller.incident_parts(id.into(), opened_since.unwrap_or_default());
@@ -254,18 +255,14 @@ fn describe(
     {
         seen_before = diagnosis.evidence.remove(index).text;
     }
+    let (shown, reader) = (view.part_of(record)?, view.reader(record.incident.agent));
+    let is_whole = reader.reads_whole_incidents(&record.incident.service.cluster);
     let is_part = !view.owns(record);
-    let shown = if is_part {
-        parts = keep_own(view, parts);
-        OwnPart::of(record, &view.access)?.record
-    } else {
-        restrict_incident(record, &view.access)?
-    };
     let investigation = conclusions::find(view, record, &parts);
     let run = investigation.as_ref().map(|found| found.shown());
     let conclusion_mark = run.and_then(|run| conclusions::mark_of(run, &parts));
     let mut recorded = parts.curves;
-    restrict_curves(&mut recorded, record, &view.access);
+    restrict_curves(&mut recorded, record, &reader);
     if notice.is_empty() && recorded.curves.is_empty() {
         notice = if record.is_from_api() {
             "The cluster's API reported this incident, so it has no curves.".to_owned()
@@ -275,8 +272,8 @@ fn describe(
     }
     let grade = view
         .grade_of(record)
-        .filter(|_| !is_part)
-        .or(parts.grade.as_ref());
+        .or(parts.grade.as_ref())
+        .filter(|_| is_whole || !is_part);
     let may_judge = view.access.may(Permission::Judge, &incident_target(record));
     let is_judged_by_people = record.diagnosis.is_some() && !record.is_from_api();
     let mut curves = Vec::from_iter(recorded.curves.iter().map(|one| to_curve(one, &shown)));
@@ -301,7 +298,7 @@ fn describe(
         graph: graph_around(view, &shown, &recorded),
         passages: recorded.passages.into_iter().map(to_passage).collect(),
         pods: (parts.pod_evidence.into_iter())
-            .filter(|one| one.service == record.incident.service)
+            .filter(|one| one.service == shown.incident.service)
             .map(|one| to_kept_pod(view, one))
             .collect(),
         entries: entries
@@ -322,22 +319,6 @@ fn describe(
         seen_before,
         notice,
     })
-}
-
-/// Keeps the curves and changes of the caller's workloads. The rest belongs to the incident's team.
-fn keep_own(view: &View, whole: IncidentParts) -> IncidentParts {
-    let is_own = |service: &ServiceId| view.access.sees(&Target::service(service));
-    let mut curves = IncidentCurves {
-        curves: whole.curves.curves,
-        changes: whole.curves.changes,
-        ..IncidentCurves::default()
-    };
-    curves.curves.retain(|one| is_own(&one.service));
-    curves.changes.retain(|one| is_own(&one.service));
-    IncidentParts {
-        curves,
-        ..IncidentParts::default()
-    }
 }
 
 fn to_kept_pod(view: &View, evidence: PodEvidence) -> KeptPod {

@@ -8,7 +8,7 @@ use crate::view::View;
 use crate::wire::{CommandRequest, CommandResult};
 use axum::Json;
 use axum::extract::{Path, Query};
-use picket_core::access::Target;
+use picket_core::access::{Permission, Target};
 use picket_core::config::Span;
 use picket_core::ids::{ClusterName, ServiceId};
 use picket_core::incident::IncidentStatus;
@@ -112,8 +112,8 @@ pub async fn add(caller: Caller, Json(act): Json<api::MuteRequest>) -> Reply<Com
     let pages = if act.incident.is_empty() {
         MutedPages::Workloads(only(&caller.service(&act.service)?))
     } else {
-        let (record, ..) = incidents::find(&caller, &view, &act.incident).await?;
-        MutedPages::Incident(IncidentRef::from(&record.incident))
+        let (record, ..) = incidents::find_shared(&caller, &view, &act.incident).await?;
+        MutedPages::Incident(record.reference_for(&caller.access, Permission::Acknowledge))
     };
     let invalid = |why: String| Failure::bad_request(format!("Not muted: {why}."));
     let request = MuteRequest {

@@ -4,7 +4,7 @@ use super::incidents;
 use crate::caller::Caller;
 use crate::commands::{reason_or, submit};
 use crate::failure::{Failure, Reply};
-use crate::view::{View, incident_target};
+use crate::view::View;
 use crate::wire::{CommandRequest, CommandResult};
 use axum::Json;
 use axum::extract::{Path, Query};
@@ -52,6 +52,17 @@ pub async fn list(caller: Caller, Query(list): Query<ListQuery>) -> Reply<Vec<ap
     })))
 }
 
+/// A page setting belongs to the incident's first workload, wherever the fault lies.
+async fn find_own(caller: &Caller, view: &View, id: &str) -> Result<IncidentRecord, Failure> {
+    let (record, ..) = incidents::find_shared(caller, view, id).await?;
+    let is_own = view
+        .reader(record.incident.agent)
+        .reads(&record.incident.service);
+    is_own
+        .then_some(record)
+        .ok_or_else(|| Failure::not_found("incident"))
+}
+
 #[derive(Deserialize)]
 pub struct Wish {
     #[serde(default)]
@@ -64,7 +75,7 @@ pub async fn propose(
     Query(wish): Query<Wish>,
 ) -> Reply<PageTuning> {
     let view = caller.view();
-    let (record, ..) = incidents::find(&caller, &view, &id).await?;
+    let record = find_own(&caller, &view, &id).await?;
     let status = view.status().ok_or_else(|| Failure::unavailable(UNKNOWN))?;
     let query = PageQuery {
         workload: Some(record.incident.service.clone()),
@@ -109,12 +120,13 @@ pub async fn judge(
     Path(id): Path<String>,
     Json(act): Json<PageVerdict>,
 ) -> Reply<CommandResult> {
-    let (record, ..) = incidents::find(&caller, &caller.view(), &id).await?;
-    caller.require(Permission::Acknowledge, &incident_target(&record))?;
+    let record = find_own(&caller, &caller.view(), &id).await?;
+    let incident = IncidentRef::from(&record.incident);
+    caller.require(Permission::Acknowledge, &incident.target())?;
     let change = Some(&act.change).filter(|text| !text.is_empty());
     let change = change.map(|text| serde_json::from_str(text)).transpose();
     let step = SteeringStep::JudgePage {
-        incident: IncidentRef::from(&record.incident),
+        incident,
         is_needed: act.is_needed,
         change: change.map_err(|_| Failure::bad_request("`change` must be that of a proposal."))?,
         why: reason_or(&act.why, ""),

@@ -10,7 +10,6 @@ use picket_core::incident_record::IncidentRecord;
 use picket_core::playbook::{Playbook, PlaybookAction, Trigger};
 use picket_core::playbook_draft::{draft_playbook, to_yaml};
 use picket_dashboard_api::playbooks::{PlaybookDraft, PlaybookRow};
-use picket_store::restrict_incident;
 
 pub fn write_playbook(playbook: &Playbook) -> PlaybookRow {
     let (trigger, alert, error) = match playbook.trigger.clone() {
@@ -88,7 +87,7 @@ pub fn draft(
         .into_iter()
         .chain(live.filter(|one| belongs_to(entry, one)));
     let playbook = records.find_map(|one| {
-        let shown = restrict_incident(one, &view.access)?;
+        let shown = view.part_of(one)?;
         draft_playbook(&shown, entry, policy.playbooks()).ok()
     })?;
     let agent = Target::mesh().of_agent(AgentKind::Sre);

@@ -16,9 +16,7 @@ use picket_core::redact::RedactedProse;
 use picket_core::time::Timestamp;
 use picket_dashboard_api::incidents::{IncidentDetail, PostMortemRequest};
 use picket_investigation::Scope;
-use picket_store::{
-    ConfirmedPostMortem, StoreClient as _, StoreRequest, format_utc, services_named_in,
-};
+use picket_store::{ConfirmedPostMortem, StoreClient as _, StoreRequest, format_utc, sees_service};
 use std::collections::BTreeSet;
 use tokio::sync::Mutex;
 
@@ -50,7 +48,7 @@ fn least_reader(mut caller: Caller, record: &IncidentRecord) -> Caller {
         bindings.any(|one| !one.scope.shows(&Target::mesh()))
     });
     if has_teams {
-        let own = std::iter::once(&record.incident.service);
+        let own = std::iter::once(record.owner());
         caller.access = Scope::of_namespaces(own, record.incident.agent)
             .access()
             .clone();
@@ -95,7 +93,13 @@ pub async fn confirm(
         return Err(Failure::new(StatusCode::CONFLICT, message));
     }
     let mut services = earlier.clone().map(|one| one.services).unwrap_or_default();
-    services.extend(services_named_in(&record).into_iter().cloned());
+    // What a team writes about its callers and dependencies holds none of their data.
+    let named = record.named_services().into_iter();
+    services.extend(
+        named
+            .filter(|service| sees_service(&caller.access, service))
+            .cloned(),
+    );
     if let Some(earlier) = earlier
         && let Some(shown) = earlier.clone().shown_to(&caller.access)
         && shown.text != earlier.text
@@ -114,10 +118,10 @@ pub async fn confirm(
     );
     let masked = describe_masks(&request.text, &text);
     let post_mortem = Box::new(ConfirmedPostMortem {
+        service: record.owner().clone(),
         incident: record.incident.id,
         opened_at: record.incident.opened_at,
         agent: record.incident.agent,
-        service: record.incident.service,
         services,
         text: text.into(),
         by: caller.access.who.clone(),

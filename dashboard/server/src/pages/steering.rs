@@ -24,13 +24,16 @@ use picket_core::pages::Tuning;
 use picket_core::steering::{IncidentRef, NOTE_CHARS_MAX, SteeringStep};
 use picket_dashboard_api::steering::{NoteRequest, ServiceControls, Steering};
 
-/// `record` is the whole incident. A team that sees only a part can only ask for actions.
+/// `whole` is the whole incident. Each team acknowledges, mutes and comments on its own part.
 pub async fn of_incident(
     caller: &Caller,
     view: &View,
-    record: &IncidentRecord,
+    whole: &IncidentRecord,
     entries: &[LedgerEntry],
 ) -> Steering {
+    let Some(record) = &view.part_of(whole) else {
+        return Steering::default();
+    };
     let (incident, diagnosis) = (&record.incident, record.diagnosis.as_ref());
     let is_open = incident.status == IncidentStatus::Open;
     let is_urgent = is_open && !incident.is_episode();
@@ -41,11 +44,16 @@ pub async fn of_incident(
         services.extend(&incident.services);
         shown.requests = request_options::describe(view, &services);
     }
-    if !view.owns(record) {
-        return shown;
-    }
-    let (remarks, notice) = remarks::read(caller, view, record, entries).await;
-    let may = |permission| view.access.may(permission, &incident_target(record));
+    let (remarks, notice) = remarks::read(caller, view, whole, entries).await;
+    let may = |permission| {
+        let reference = whole.reference_for(&view.access, permission);
+        view.access.may(permission, &reference.target())
+    };
+    let may_tune = view.access.may(
+        Permission::Acknowledge,
+        &IncidentRef::from(&whole.incident).target(),
+    );
+    let may_ask_again = view.access.may(Permission::Judge, &incident_target(whole));
     let (acknowledgement, mute) = view.response_to(record);
     let is_in_charge = acknowledgement.is_some_and(|one| is_same_person(&one.by, &view.access.who));
     let has_repair = diagnosis.is_some_and(|one| one.verdict.remedy().is_some());
@@ -72,11 +80,8 @@ pub async fn of_incident(
             ),
             ("note", may(Permission::Respond)),
             ("mute", is_urgent && may(Permission::Acknowledge)),
-            (
-                "tune",
-                Tuning::is_possible(record) && may(Permission::Acknowledge),
-            ),
-            ("ask-again", has_given_up && may(Permission::Judge)),
+            ("tune", Tuning::is_possible(whole) && may_tune),
+            ("ask-again", has_given_up && may_ask_again),
         ]),
         requests: shown.requests,
     }
@@ -99,14 +104,14 @@ pub async fn of_service(caller: Caller, Query(chosen): Query<Chosen>) -> Reply<S
     }))
 }
 
-async fn find(
-    caller: &Caller,
-    id: &str,
-    permission: Permission,
-) -> Result<IncidentRecord, Failure> {
-    let (record, ..) = incidents::find(caller, &caller.view(), id).await?;
-    caller.require(permission, &incident_target(&record))?;
-    Ok(record)
+/// Returns the name under which the caller's team responds to an incident.
+async fn own_reference(caller: &Caller, id: &str) -> Result<IncidentRef, Failure> {
+    let (record, ..) = incidents::find_shared(caller, &caller.view(), id).await?;
+    let shown = caller.view().part_of(&record);
+    let shown = shown.ok_or_else(|| Failure::not_found("incident"))?;
+    let reference = shown.reference_for(&caller.access, Permission::Respond);
+    caller.require(Permission::Respond, &reference.target())?;
+    Ok(reference)
 }
 
 pub async fn acknowledge(
@@ -114,8 +119,7 @@ pub async fn acknowledge(
     Path(id): Path<String>,
     Json(act): Json<CommandRequest>,
 ) -> Reply<CommandResult> {
-    let record = find(&caller, &id, Permission::Respond).await?;
-    let incident = IncidentRef::from(&record.incident);
+    let incident = own_reference(&caller, &id).await?;
     let step = SteeringStep::Acknowledge { incident };
     submit(&caller, "acknowledge", &act.request_id, step.into()).await
 }
@@ -125,13 +129,13 @@ pub async fn note(
     Path(id): Path<String>,
     Json(act): Json<NoteRequest>,
 ) -> Reply<CommandResult> {
-    let record = find(&caller, &id, Permission::Respond).await?;
+    let incident = own_reference(&caller, &id).await?;
     // The dialog keeps its request id, which a refusal of the coordinator would use up.
     if act.text.chars().count() > NOTE_CHARS_MAX {
         let message = format!("A note can have at most {NOTE_CHARS_MAX} characters. Shorten it.");
         return Err(Failure::bad_request(message));
     }
-    let (incident, text) = (IncidentRef::from(&record.incident), act.text);
+    let text = act.text;
     let step = SteeringStep::Note { incident, text };
     submit(&caller, "note", &act.request_id, step.into()).await
 }
@@ -141,12 +145,13 @@ pub async fn ask_again(
     Path(id): Path<String>,
     Json(act): Json<CommandRequest>,
 ) -> Reply<CommandResult> {
-    let record = find(&caller, &id, Permission::Judge).await?;
+    let (record, ..) = incidents::find(&caller, &caller.view(), &id).await?;
+    caller.require(Permission::Judge, &incident_target(&record))?;
     if record.is_from_api() || record.incident.status != IncidentStatus::Open {
         let message = "No agent works on this incident, so none can propose a repair.";
         return Err(Failure::new(StatusCode::CONFLICT, message));
     }
-    let incident = IncidentRef::from(&record.incident);
+    let incident = record.reference_of_owner();
     let step = SteeringStep::AskAgain { incident };
     let reply = submit(&caller, "ask-again", &act.request_id, step.into()).await;
     reply

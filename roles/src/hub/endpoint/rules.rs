@@ -14,7 +14,6 @@ use picket_core::topic::{Key, Role, Topic, Unbound};
 use picket_core::topics;
 use picket_detection::PublishedWeek;
 use picket_inventory::activity::Activity;
-use picket_store::services_named_in;
 use serde::de::DeserializeOwned;
 
 /// Returns the topics of a cluster that its observer writes.
@@ -103,7 +102,7 @@ fn is_observers_incident(cluster: &ClusterName, record: &IncidentRecord) -> bool
     let incident = &record.incident;
     let workload = Digest::of(incident.service.to_string().as_bytes());
     let start = format!("{}{}-", IncidentRecord::API_ID_PREFIX, &workload.0[..12]);
-    let mut named = services_named_in(record).into_iter();
+    let mut named = record.named_services().into_iter();
     incident.id.as_str().starts_with(&start)
         && incident.service.cluster == *cluster
         && named.all(|service| service.cluster == *cluster)

@@ -89,6 +89,12 @@ impl ServiceId {
         Self::of_workload(cluster.clone(), "", "DataSource", uid)
     }
 
+    /// Returns false for a host outside the cluster, and for what the platform runs, such as a node.
+    #[must_use]
+    pub fn has_team(&self) -> bool {
+        !matches!(self.namespace.as_str(), "" | "_")
+    }
+
     #[must_use]
     pub fn is_data_source(&self) -> bool {
         self.namespace.is_empty() && self.kind() == Some("DataSource")

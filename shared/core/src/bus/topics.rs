@@ -60,7 +60,7 @@ topics! {
     /// Its loss tells the observer that the bus has lost all its values.
     MARKER: Unbound = "marker." Cluster, Observer => Observer;
     /// A workload that no longer exists has no pods and no aliases.
-    NAMES: WorkloadNames = "names." InCluster, Observer => Agent Notifier CommandLine;
+    NAMES: WorkloadNames = "names." InCluster, Observer => Agent CommandLine;
     /// The agents end the pages of a cluster that was removed.
     PAGE: ProblemPage = "page." InCluster, Observer Agent => Agent Notifier;
     /// The time at which the poller of Prometheus resumes after a restart.

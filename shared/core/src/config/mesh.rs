@@ -2,6 +2,7 @@
 
 use super::{Config, NatsSettings, Span};
 use crate::ids::{AgentKind, Principal};
+use crate::readers::Sharing;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -39,6 +40,10 @@ pub struct Mesh {
     /// (the store, which otherwise runs inside the dashboard). Chat needs `notifier` here, or sign-in.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub separate_roles: Vec<SeparableRole>,
+    /// Lets each team that has a workload in an incident read all of it, with the logs, values and
+    /// objects of the other teams. By default, a team reads only its own part.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub share_incidents: bool,
     /// URL that receives on-call pages by HTTP POST. If empty, pages are only logged.
     pub page_url: String,
     /// True if `page_url` is empty because this process lacks its variable. No file can set it.
@@ -73,6 +78,7 @@ impl Default for Mesh {
             dashboard_hosts: Vec::new(),
             dashboard_proxy_authenticates: false,
             separate_roles: Vec::new(),
+            share_incidents: false,
             page_url: String::new(),
             is_page_url_unset: false,
             heartbeat_url: String::new(),
@@ -94,6 +100,15 @@ pub enum SeparableRole {
 }
 
 impl Config {
+    #[must_use]
+    pub const fn sharing(&self) -> Sharing {
+        if self.mesh.share_incidents {
+            Sharing::Everything
+        } else {
+            Sharing::OwnPart
+        }
+    }
+
     /// Returns true if the role has a process of its own.
     #[must_use]
     pub fn runs_separately(&self, role: SeparableRole) -> bool {

@@ -52,6 +52,7 @@ impl Plan {
 /// Converts texts to evidence without weight, whose ids begin with `letter`.
 pub fn as_facts(
     letter: char,
+    about: Option<ServiceId>,
     texts: impl IntoIterator<Item = String>,
     at: Timestamp,
 ) -> impl Iterator<Item = Evidence> {
@@ -61,5 +62,6 @@ pub fn as_facts(
         text,
         weight: 0.0,
         at,
+        about: about.clone(),
     })
 }

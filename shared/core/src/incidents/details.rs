@@ -5,10 +5,11 @@ use crate::blocker::Blocker;
 use crate::case_decision::CaseDecision;
 use crate::change::{ChangedObject, Suspect};
 use crate::cluster_problem::ApiFacts;
-use crate::decided::Decided;
+use crate::decided::{Decided, Question};
 use crate::ids::{EntryId, ServiceId};
 use crate::mitigation::Assessment;
 use crate::playbook::PlaybookRef;
+use crate::readers::OtherTeams;
 use crate::redact::Redacted;
 use crate::time::Timestamp;
 use serde::{Deserialize, Serialize};
@@ -74,6 +75,16 @@ pub struct Details {
     /// A workload, and a Secret of it that changed after its pods started and near the failure.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub changed_secret: Option<(ServiceId, String)>,
+    /// A new error from each other namespace that suffers, for the team there.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub errors_of_sufferers: Vec<(ServiceId, Redacted)>,
+    /// The workloads whose changes the reasoning may quote. `None` in the records of earlier
+    /// releases, whose texts have no owners.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub quoted: Option<BTreeSet<ServiceId>>,
+    /// Only in a record that has been cut down to one team.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub others: Option<Box<OtherTeams>>,
     /// A command that shows more of the place of the fault.
     pub next_command: Option<String>,
     /// What `IncidentRecord::decision` says.
@@ -102,8 +113,32 @@ impl Details {
         Self {
             is_filled: true,
             is_masked: true,
+            quoted: Some(BTreeSet::new()),
             ..Self::default()
         }
+    }
+
+    /// Returns the errors that it quotes with the workloads that reported them, the most telling first.
+    pub fn errors(&self) -> impl Iterator<Item = (&ServiceId, &Redacted)> {
+        let assessed = self.assessment.iter().flat_map(|found| &found.error);
+        let all = assessed
+            .chain(&self.new_error)
+            .chain(&self.errors_of_sufferers);
+        all.map(|(witness, error)| (witness, error))
+    }
+
+    /// Returns all that it quotes from programs' logs and telemetry.
+    pub fn quotations(&self) -> impl Iterator<Item = (&ServiceId, &Redacted)> {
+        let patterns = self.assessment.iter().flat_map(|found| &found.log_patterns);
+        let logged = patterns.map(|(witness, pattern)| (witness, &pattern.text));
+        self.errors().chain(logged)
+    }
+
+    /// Returns the workloads for which a step was ruled out.
+    pub fn vetoed(&self) -> impl Iterator<Item = &ServiceId> {
+        let rules = self.decided.iter();
+        let vetoes = rules.filter(|rule| rule.question == Question::Veto);
+        vetoes.map(|rule| &rule.workload)
     }
 
     #[must_use]

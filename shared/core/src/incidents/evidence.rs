@@ -1,5 +1,6 @@
 //! Evidence for and against a diagnosis.
 
+use crate::ids::ServiceId;
 use crate::time::Timestamp;
 use serde::{Deserialize, Serialize};
 
@@ -32,4 +33,7 @@ pub struct Evidence {
     pub weight: f64,
     /// When the evidence was observed.
     pub at: Timestamp,
+    /// The workload whose team may read it. `None` if it can be about any of the incident.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub about: Option<ServiceId>,
 }

@@ -65,6 +65,9 @@ pub struct Assessment {
     pub runbook: Option<DocumentId>,
     /// What else is unusual there, the most telling first.
     pub observations: Vec<String>,
+    /// Each observation, with the workloads whose teams may read it.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub observed: Vec<(String, Vec<ServiceId>)>,
     /// Why the offered mitigation may help.
     pub why: Option<String>,
     /// What the action costs. An approver must see all of these.

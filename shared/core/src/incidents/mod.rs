@@ -22,6 +22,7 @@ pub mod opinion;
 pub mod pages;
 pub mod playbook_draft;
 pub mod post_mortem;
+pub mod readers;
 pub mod severity;
 pub mod token_vectors;
 pub mod trigger;

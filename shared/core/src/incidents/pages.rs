@@ -91,6 +91,9 @@ pub struct PageContext {
     /// The summary, line by line.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub lines: Option<Box<PageLines>>,
+    /// The workloads whose data the texts hold. Other readers get texts from the incident's facts.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub sources: Option<BTreeSet<ServiceId>>,
     /// Identify the change and the workload that are blamed. A receiver gets one of the pages that share an entry.
     #[serde(skip_serializing_if = "BTreeSet::is_empty")]
     pub causes: BTreeSet<String>,

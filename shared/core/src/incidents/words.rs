@@ -8,6 +8,7 @@ mod facts;
 mod figures;
 mod harm;
 mod measured;
+mod other_teams;
 mod page;
 mod paging;
 mod reading;
@@ -130,10 +131,16 @@ impl IncidentWords {
         for note in self.notes.iter().filter(|note| !is_labelled(note)) {
             why = format!("{} {note}", why.trim_end());
         }
+        Self::join_lines(&why, &costs, &risks)
+    }
+
+    /// Joins the lines that [`Self::break_lines`] returns.
+    #[must_use]
+    pub fn join_lines(why: &str, cost: &str, risk: &str) -> String {
         let mut text = without_labels(why.trim_end());
-        for (label, notes) in [(COST_LABEL, costs), (RISK_LABEL, risks)] {
+        for (label, notes) in [(COST_LABEL, cost), (RISK_LABEL, risk)] {
             if !notes.is_empty() {
-                text.extend([label, &without_labels(&notes)]);
+                text.extend([label, &without_labels(notes)]);
             }
         }
         clip(&text, TEXT_BYTES_MAX)

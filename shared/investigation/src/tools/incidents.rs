@@ -5,9 +5,7 @@ use crate::{ToolError, ToolOutput};
 use picket_core::incident::IncidentStatus;
 use picket_core::incident_record::IncidentRecord;
 use picket_core::time::{DAY_MS, Timestamp};
-use picket_store::{
-    IncidentParts, NameMask, PageQuery, StoreClient as _, restrict_incident, services_named_in,
-};
+use picket_store::{IncidentParts, NameMask, PageQuery, StoreClient as _, restrict_incident};
 
 const LISTED_MAX: usize = 20;
 const PAGES_MAX: usize = 10;
@@ -76,7 +74,7 @@ fn describe(
     whole: &IncidentRecord,
     parts: &IncidentParts,
 ) -> Result<ToolOutput, ToolError> {
-    let record = restrict_incident(whole, call.scope.access());
+    let record = restrict_incident(whole, call.scope.access(), call.scope.sharing);
     let record = record.ok_or(ToolError::NotFound("incident"))?;
     let (access, incident) = (call.scope.access(), &record.incident);
     let mut lines = vec![summary(&record)];
@@ -90,6 +88,8 @@ fn describe(
             found.at.to_rfc3339()
         )
     }));
+    // The grader's reasons may name any workload.
+    let mask = NameMask::new(access, whole.named_services());
     lines.extend(
         record
             .decision
@@ -105,7 +105,7 @@ fn describe(
         let outcome = one
             .outcome
             .as_ref()
-            .map(|outcome| format!(": {}", outcome.describe()));
+            .map(|outcome| format!(": {}", mask.apply(&outcome.describe())));
         lines.push(format!(
             "Action at {}: {} on {}, {state}{}",
             one.made_at.to_rfc3339(),
@@ -160,15 +160,13 @@ fn describe(
     lines.extend(error.map(|(service, text)| format!("New error of {service}: {text}")));
     let output = details.api.iter().flat_map(|api| &api.output);
     lines.extend(output.map(|line| format!("Last output: {line}")));
-    let mask = NameMask::new(access, services_named_in(whole));
-    let lines = lines.iter().map(|line| mask.apply(line));
     let mut output = ToolOutput::new("Incident", lines, NOTHING_RECORDED);
     output.incidents.push(incident.id.clone());
     Ok(output)
 }
 
 fn restrict(call: &Call<'_>, record: &IncidentRecord) -> Option<IncidentRecord> {
-    let shown = restrict_incident(record, call.scope.access())?;
+    let shown = restrict_incident(record, call.scope.access(), call.scope.sharing)?;
     (!call.scope.is_blind_to(&record.incident.id)).then_some(shown)
 }
 

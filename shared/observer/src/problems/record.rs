@@ -88,6 +88,7 @@ pub(super) fn page_for_problem(
             worsened_at: is_graver.then_some(now).or(shown.worsened_at),
             cut_off_at,
             is_masked: true,
+            sources: Some(own.sources()),
             lines: Some(Box::new(PageLines::of_problem(
                 own,
                 &summary_with_error(problem),
@@ -142,6 +143,8 @@ pub(super) fn incident_for_problem(
         text: text.clone(),
         weight: 0.0,
         at: problem.since,
+        // The rest may tell of changes, and of the other workloads that suffer.
+        about: (number == 1).then(|| workload.clone()),
     });
     let diagnosis = Diagnosis {
         incident: id.clone(),

@@ -56,6 +56,7 @@ pub(super) fn trouble_of(
     let mut workloads = own.incident.services.iter();
     let trouble = Trouble {
         is_shared: workloads.any(|workload| workload.namespace != *namespace),
+        teams: own.incident.teams(own.diagnosis.as_ref(), &own.suspects),
         ..Trouble::new(stake, signs.chain(sign).collect(), own.incident.opened_at)
     };
     trouble.following(theirs)

@@ -17,6 +17,7 @@ use picket_core::access::{Access, Target};
 use picket_core::ids::{AgentKind, ServiceId};
 use picket_core::incident_record::IncidentRecord;
 use picket_core::ports::PortResult;
+use picket_core::readers::{Reader, Sharing};
 use picket_core::time::Timestamp;
 use scan::{Scan, Source};
 use serde::{Deserialize, Serialize};
@@ -89,23 +90,26 @@ impl PageQuery {
     #[must_use]
     pub fn selects_incident(&self, record: &IncidentRecord) -> bool {
         let incident = &record.incident;
-        let target = Target::service(&incident.service).of_agent(incident.agent);
+        let reader = Reader::of_caller(&self.access, incident.agent, Sharing::OwnPart);
+        let Some(own) = record.workload_of(&reader) else {
+            return false;
+        };
+        let is_selected = |workload: &ServiceId| {
+            reader.reads(workload)
+                && self.fits(&Target::service(workload).of_agent(incident.agent))
+                && self.workload.as_ref().is_none_or(|only| only == workload)
+        };
         let is_kind = if self.unjudged {
             record.diagnosis.is_some()
         } else {
             !incident.is_episode()
         };
         let matches = || {
-            restrict_incident(record, &self.access)
+            restrict_incident(record, &self.access, Sharing::OwnPart)
                 .is_some_and(|shown| incident_matches_search(&shown, &self.search))
         };
         is_kind
-            && self.access.sees(&target)
-            && self.fits(&target)
-            && self
-                .workload
-                .as_ref()
-                .is_none_or(|workload| *workload == incident.service)
+            && (is_selected(&own) || is_selected(record.owner()))
             && incident.opened_at >= self.since
             && self
                 .severity
@@ -144,7 +148,7 @@ pub async fn list_incidents(
     if query.access.sees(&Target::mesh()) {
         conditions.add_words(STORED_WORDS_SQL, &query.search);
     } else {
-        // An incident has other words once the names of other teams are hidden.
+        // An incident has other words once the parts of other teams are left out.
         reads_bodies |= !query.search.is_empty();
     }
     let mut scan = Scan::new(&[Source::INCIDENTS], conditions, query, reads_bodies);

@@ -76,7 +76,7 @@ pub fn summary_row(record: &IncidentRecord) -> Vec<Cell> {
     let summary = IncidentSummary {
         id: incident.id.clone(),
         agent: incident.agent,
-        service: incident.service.clone(),
+        service: record.owner().clone(),
         opened_at: incident.opened_at,
         is_open,
         is_episode: incident.is_episode(),

@@ -9,6 +9,7 @@ use crate::{
 };
 use picket_core::ids::ServiceId;
 use picket_core::investigation::{Conclusion, Investigation, PublishedInvestigation};
+use picket_core::readers::Sharing;
 use picket_core::time::Timestamp;
 
 fn run(after_ms: i64, text: Option<&str>) -> Investigation {
@@ -87,13 +88,28 @@ pub async fn runs_are_counted_and_go_with_their_incident<S: Store>(
 fn an_investigation_needs_its_own_incident_and_a_reader_of_all_its_services() {
     let (mut record, mut found) = (sample_incident(1), published(None));
     let (both, shop) = (viewer_of(&[], &["shop", "bank"]), viewer_of(&[], &["shop"]));
-    assert!(sees_investigation(&both, &record.incident, &found));
-    assert!(!sees_investigation(&shop, &record.incident, &found));
+    assert!(sees_investigation(&both, Sharing::OwnPart, &record, &found));
+    assert!(!sees_investigation(
+        &shop,
+        Sharing::OwnPart,
+        &record,
+        &found
+    ));
     found.services.clear();
-    assert!(!sees_investigation(&both, &record.incident, &found));
+    assert!(!sees_investigation(
+        &both,
+        Sharing::OwnPart,
+        &record,
+        &found
+    ));
 
     record.incident.opened_at = record.incident.opened_at.plus_ms(DAY_MS);
     let of_earlier = published(None);
-    assert!(!sees_investigation(&both, &record.incident, &of_earlier));
+    assert!(!sees_investigation(
+        &both,
+        Sharing::OwnPart,
+        &record,
+        &of_earlier
+    ));
     assert_eq!(investigation_of(&record, Some(published(None))), None);
 }

@@ -188,7 +188,7 @@ fn change_explains_it(facts: &Facts<'_>, candidate: &Candidate) -> Option<String
 
 /// A restart ends neither a Job nor what it has done.
 fn job_began_with_harm(facts: &Facts<'_>, candidate: &Candidate) -> Option<String> {
-    let job = facts.job()?;
+    let (_, job) = facts.job()?;
     let has_sessions = facts.troubled_by(&[Locked, OutOfConnections]).is_some()
         || facts.end_of(&candidate.action.service) == End::OtherClient;
     let is_weak = matches!(candidate.ground, Ground::Guess | Ground::Probe);

@@ -116,7 +116,7 @@ pub async fn judge(
         incident: record.incident.id.clone(),
         opened_at: Some(record.incident.opened_at),
         agent: record.incident.agent,
-        episode: format!("{}|{cause}", record.incident.service),
+        episode: format!("{}|{cause}", record.owner()),
         correct: act.correct,
         diagnosed: named.is_some(),
         stated: record

@@ -107,8 +107,14 @@ fn remark(at: Timestamp, by: &str, what: &str, text: &str) -> api::Remark {
     }
 }
 
-fn from_coordinator(view: &View, record: &IncidentRecord, notes: &[Remark]) -> Vec<api::Remark> {
-    let (incident, named) = (&record.incident, IncidentRef::from(&record.incident));
+/// `references` name the parts that the caller sees.
+fn from_coordinator(
+    view: &View,
+    record: &IncidentRecord,
+    references: &[IncidentRef],
+    notes: &[Remark],
+) -> Vec<api::Remark> {
+    let incident = &record.incident;
     let (mut lists, mut mutes) = (vec![(notes, NOTED)], &[][..]);
     if let Some(status) = view.status() {
         lists.push((status.steering.acknowledgements.as_slice(), TOOK_CHARGE));
@@ -119,13 +125,17 @@ fn from_coordinator(view: &View, record: &IncidentRecord, notes: &[Remark]) -> V
     for (all, what) in lists {
         // An incident that is over must not collect the remarks on its workload's later ones.
         let own = all.iter().filter(|one| {
-            one.is_about(&named, incident.onset)
+            references
+                .iter()
+                .any(|named| one.is_about(named, incident.onset))
                 && (one.incident.id == incident.id || has_lasted_until(record, one.at))
         });
         shown.extend(own.map(|one| remark(one.at, &one.by, what, &one.text)));
     }
     let own = mutes.iter().filter(|one| {
-        one.covers(&named, incident.onset)
+        references
+            .iter()
+            .any(|named| one.covers(named, incident.onset))
             && one.until > incident.onset
             && has_lasted_until(record, one.since)
     });
@@ -169,7 +179,7 @@ fn from_audit(
     }
 }
 
-/// Returns the remarks on an incident of the caller's team, and why some may be missing.
+/// Returns the remarks on the caller's part of an incident, and why some may be missing.
 pub async fn read(
     caller: &Caller,
     view: &View,
@@ -187,8 +197,13 @@ pub async fn read(
         }
         _ => "",
     };
-    let mut shown = from_coordinator(view, record, &notes.unwrap_or_default());
-    let mute_ids = mute_ids(view, &IncidentRef::from(&record.incident));
+    let mut references = record.references();
+    references.retain(|named| view.access.sees(&named.target()));
+    let mut shown = from_coordinator(view, record, &references, &notes.unwrap_or_default());
+    let mute_ids: BTreeSet<_> = references
+        .iter()
+        .flat_map(|named| mute_ids(view, named))
+        .collect();
     // A team sees who muted its workload, even if that person's role is wider than its own.
     let done = events.iter().rev().filter(|one| {
         one.result != "refused"

@@ -136,6 +136,7 @@ fn sample_evidence() -> Vec<Evidence> {
         text: text.into(),
         weight,
         at: now().plus_ms(-9_000),
+        about: None,
     });
     all.into()
 }

@@ -17,7 +17,7 @@ pub fn sees_service(access: &Access, service: &ServiceId) -> bool {
 
 /// Hides names in the texts of one record.
 pub struct NameMask<'a> {
-    access: &'a Access,
+    sees: Box<dyn Fn(&ServiceId) -> bool + Send + Sync + 'a>,
     clusters: BTreeSet<ClusterName>,
     shown: BTreeSet<String>,
     hidden: BTreeSet<String>,
@@ -27,18 +27,25 @@ impl<'a> NameMask<'a> {
     /// `related` are the services that a text may call by their bare name. A name with its cluster
     /// and namespace is recognised in any case.
     pub fn new<'s>(access: &'a Access, related: impl IntoIterator<Item = &'s ServiceId>) -> Self {
+        let sees_all = access.sees(&Target::mesh());
+        let related = related.into_iter().filter(|_| !sees_all);
+        Self::of_reader(|service| sees_service(access, service), related)
+    }
+
+    /// Like [`Self::new`], for a reader who has no role.
+    pub fn of_reader<'s>(
+        sees: impl Fn(&ServiceId) -> bool + Send + Sync + 'a,
+        related: impl IntoIterator<Item = &'s ServiceId>,
+    ) -> Self {
         let mut mask = Self {
-            access,
+            sees: Box::new(sees),
             clusters: BTreeSet::new(),
             shown: BTreeSet::new(),
             hidden: BTreeSet::new(),
         };
-        if access.sees(&Target::mesh()) {
-            return mask;
-        }
         for service in related {
             mask.clusters.insert(service.cluster.clone());
-            let names = if sees_service(access, service) {
+            let names = if mask.shows(service) {
                 &mut mask.shown
             } else {
                 &mut mask.hidden
@@ -68,7 +75,7 @@ impl<'a> NameMask<'a> {
         let cluster = ClusterName::from(parts.next().unwrap_or_default());
         match parts.next() {
             Some(namespace) if self.clusters.contains(&cluster) => {
-                !sees_service(self.access, &ServiceId::new(cluster, namespace, ""))
+                !self.shows(&ServiceId::new(cluster, namespace, ""))
             }
             _ => self.hides_name(word) || word.split(['/', '.']).any(|name| self.hides_name(name)),
         }
@@ -101,6 +108,6 @@ impl<'a> NameMask<'a> {
 
     #[must_use]
     pub fn shows(&self, service: &ServiceId) -> bool {
-        sees_service(self.access, service)
+        (self.sees)(service)
     }
 }

@@ -3,6 +3,7 @@
 use super::{Effort, Quiet, Situation, Stake, why_quiet};
 use crate::alert::Level;
 use crate::anomaly::{Anomaly, Symptom};
+use crate::ids::ServiceId;
 use crate::steering::{IncidentRef, PageSetting, PageTiming};
 use crate::time::Timestamp;
 use schemars::JsonSchema;
@@ -93,6 +94,9 @@ pub struct Trouble {
     pub since: Timestamp,
     /// True if it concerns another namespace too. One team's settings must not change another's pages.
     pub is_shared: bool,
+    /// A workload of each namespace that it has concerned. Their pages link to the incident.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub teams: Vec<ServiceId>,
     /// True if a person had to decide, or to hear of an action that went wrong.
     pub has_asked: bool,
     /// True if it would have paged without settings.
@@ -109,6 +113,7 @@ impl Trouble {
             signs,
             since,
             is_shared: false,
+            teams: Vec::new(),
             has_asked: false,
             is_due: false,
             has_paged: false,
@@ -129,6 +134,14 @@ impl Trouble {
             self.stake = self.stake.max(earlier.stake);
             self.since = earlier.since;
             self.is_shared |= earlier.is_shared;
+            let known = |new: &ServiceId| {
+                earlier
+                    .teams
+                    .iter()
+                    .any(|old| old.namespace == new.namespace)
+            };
+            self.teams.retain(|workload| !known(workload));
+            self.teams.splice(..0, earlier.teams.iter().cloned());
             self.has_asked |= earlier.has_asked;
             self.is_due |= earlier.is_due;
             self.has_paged |= earlier.has_paged;

@@ -36,7 +36,7 @@ impl Reading<'_> {
 
     /// Returns the notes that follow the costs.
     pub fn notes(&self) -> Vec<String> {
-        if self.is_over {
+        if self.is_over || self.next_step_among_teams().is_some() {
             return Vec::new();
         }
         if self.record.is_from_api() {
@@ -198,6 +198,9 @@ impl Reading<'_> {
         let is_on_its_way = self.verdict.is_none() || (self.has_repair() && !is_spent);
         if self.incident.status != IncidentStatus::Open || is_on_its_way {
             return (None, None);
+        }
+        if let Some((step, command)) = self.next_step_among_teams() {
+            return (Some(step), command);
         }
         if self.incident.service.is_data_source() {
             let step = "Check the data source and the queries in Grafana. Until they work, these \

@@ -26,7 +26,10 @@ impl Reading<'_> {
         let unusual = || format!("{name} {} unusually", self.tense("behaves", "behaved"));
         match (self.harm(self.place), elsewhere()) {
             (None, Some(harm)) => (harm, false),
-            (own, _) => (own.unwrap_or_else(unusual), true),
+            (own, _) => {
+                let harm = own.or_else(|| self.harm_to_others());
+                (harm.unwrap_or_else(unusual), true)
+            }
         }
     }
 
@@ -39,8 +42,11 @@ impl Reading<'_> {
             .filter(|one| one.service != *self.place);
         let first = others
             .filter(|one| one.is_noticeable())
-            .min_by_key(|one| self.precedence(one))?;
-        self.harm(&first.service)
+            .min_by_key(|one| self.precedence(one));
+        match first {
+            Some(first) => self.harm(&first.service),
+            None => self.harm_to_others(),
+        }
     }
 
     /// Describes the worst symptom of a service.

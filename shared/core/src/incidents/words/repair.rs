@@ -124,6 +124,9 @@ pub const fn describe_state(state: EntryState) -> &'static str {
 pub fn describe_decision(record: &IncidentRecord) -> Option<String> {
     use CaseDecision as D;
     let reading = Reading::new(record);
+    if let Some(fault) = reading.foreign_fault() {
+        return Some(one_line(&reading.response_of_others(fault)));
+    }
     let decision = reading.decision()?;
     let waits = matches!(
         reading.verdict,

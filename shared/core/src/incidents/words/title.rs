@@ -20,7 +20,7 @@ use crate::revert::BAD_CHANGE;
 const NAMED_GUESS_MIN: f64 = 0.5;
 
 /// A title, and candidates for the sentences of the explanation, the best first.
-type Told = (String, Vec<Option<String>>);
+pub(super) type Told = (String, Vec<Option<String>>);
 
 impl Reading<'_> {
     /// Without a known reason, there may be no sentence.
@@ -28,6 +28,7 @@ impl Reading<'_> {
         let shared = self.incident.shared_fault();
         let shared = shared.and_then(|fault| Some((fault, fault.fault.as_deref()?)));
         let (title, mut sentences) = match (shared, self.cause) {
+            _ if let Some(fault) = self.foreign_fault() => self.tell_foreign_fault(fault),
             (Some((fault, parts)), _) => self.tell_shared_fault(fault, parts),
             _ if self.incident.service.is_data_source() => self.tell_data_source(),
             _ if let Some(assessment) = self.assessed => self.tell_assessment(assessment),
