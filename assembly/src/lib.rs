@@ -202,6 +202,7 @@ pub fn investigations<M: ModelClient + 'static, B: Bus>(
         found
     });
     Investigations::new(&config.diagnostics, kinds, models, bus, sources, passages)
+        .with_sharing(config.sharing())
 }
 
 /// Builds the diagnosis engine of a built-in agent.

@@ -23,7 +23,7 @@ use picket_core::readers::{Reader, Sharing};
 use picket_core::steering::{Mute, Remark};
 use picket_core::time::Timestamp;
 use picket_core::words::{PagingWords, Undelivered};
-use picket_store::{NameMask, restrict_incident, sees_investigation};
+use picket_store::{NameMask, restrict_incident, shown_investigation};
 use std::sync::Arc;
 
 pub struct View {
@@ -85,7 +85,15 @@ impl View {
         });
         polled.investigations.retain(|id, published| {
             let whole = unfiltered.incidents.get(id);
-            whole.is_some_and(|whole| sees_investigation(&access, sharing, whole, published))
+            let shown =
+                whole.and_then(|whole| shown_investigation(&access, sharing, whole, published));
+            let Some(shown) = shown else {
+                return false;
+            };
+            if !std::ptr::eq(shown, &**published) {
+                *published = Arc::new(shown.clone());
+            }
+            true
         });
         if !access.sees_policy() {
             let whole = polled.policy.take().map(Arc::unwrap_or_clone);

@@ -22,7 +22,7 @@ use picket_core::readers::Sharing;
 use picket_core::secret::Secret;
 use picket_nats::JetStreamBus;
 use picket_sign_in::client::{SessionError, SignIn};
-use picket_store::{incident_matches_search, restrict_incident, sees_investigation};
+use picket_store::{incident_matches_search, restrict_incident, shown_investigation};
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 use std::time::Duration;
@@ -289,10 +289,11 @@ fn keep_visible(records: &mut Records, access: &Access, sharing: Sharing) {
     let spots = std::mem::take(&mut records.blind_spots).into_iter();
     records.blind_spots = spots.filter_map(|spot| spot.shown_to(access)).collect();
     let incidents = std::mem::take(&mut records.incidents);
-    records.investigations.retain(|found| {
+    let readable = |found| {
         let mut incidents = incidents.iter();
-        incidents.any(|record| sees_investigation(access, sharing, record, found))
-    });
+        incidents.find_map(|record| shown_investigation(access, sharing, record, found).cloned())
+    };
+    records.investigations = records.investigations.iter().filter_map(readable).collect();
     let restrict = |record: &IncidentRecord| restrict_incident(record, access, sharing);
     records.incidents = incidents.iter().filter_map(restrict).collect();
     records
@@ -345,6 +346,7 @@ mod tests {
                     ..Investigation::default()
                 },
                 earlier: Vec::new(),
+                of_owner: None,
             };
             let mut records = Records {
                 incidents: vec![record.clone()],

@@ -9,6 +9,7 @@ use picket_core::graph::GraphSnapshot;
 use picket_core::ids::{AgentKind, IncidentId, ServiceId};
 use picket_core::incident_record::IncidentRecord;
 use picket_core::knowledge::Passage;
+use picket_core::readers::Sharing;
 use picket_core::severity::Severity;
 use picket_core::topics;
 use serde_json::{Value, json};
@@ -30,7 +31,7 @@ pub struct Brief {
     pub(crate) agent: AgentKind,
     pub(crate) severity: Severity,
     pub(crate) offer: Option<Action>,
-    /// One for each namespace that the steps have read, the incident's own first.
+    /// One for each namespace that the steps have read, that of the fault first.
     pub(crate) services: Vec<ServiceId>,
     /// In other namespaces. Each that a model reads leaves its answer fewer readers, so it must ask.
     pub(crate) callers: Vec<ServiceId>,
@@ -45,6 +46,7 @@ impl Brief {
         record: &IncidentRecord,
         offer: Option<Action>,
         passages: &FindPassages,
+        sharing: Sharing,
     ) -> Self {
         let incident = &record.incident;
         let place = record.diagnosis.as_ref().and_then(|found| found.place());
@@ -54,8 +56,13 @@ impl Brief {
         // An incident about a node has no workload of its own.
         let is_shared = incident.service.namespace.is_empty();
         let victims = incident.services.iter().filter(|_| is_shared);
-        let concerned = std::iter::once(&incident.service).chain(target);
-        let concerned = Vec::from_iter(concerned.chain(suspects).chain(victims));
+        let home = home_of(record, offer.as_ref());
+        let concerned = [home, &incident.service].into_iter().chain(target);
+        let mut concerned: Vec<_> = concerned.chain(suspects.clone()).chain(victims).collect();
+        // The team that owns the fault must be able to read the conclusion.
+        if sharing == Sharing::OwnPart && home.has_team() {
+            concerned.retain(|workload| workload.namespace == home.namespace);
+        }
         let mut brief = Self {
             incident: incident.id.clone(),
             agent: incident.agent,
@@ -74,9 +81,11 @@ impl Brief {
             arguments: &Value::Null,
         };
         let mut workloads = concerned.iter().filter(|one| !one.namespace.is_empty());
-        let first = workloads.next().copied();
-        let suspect = target.or(first);
-        let victim = first.filter(|first| Some(*first) != suspect);
+        let suspect = target.filter(|target| concerned.contains(target));
+        let suspect = suspect.or_else(|| workloads.next().copied());
+        let victim = Some(&incident.service).filter(|first| {
+            Some(*first) != suspect && !first.namespace.is_empty() && concerned.contains(first)
+        });
         let mut calls = Vec::new();
         for (service, tools) in [
             (suspect, &TOOLS_FOR_SUSPECT[..]),
@@ -122,7 +131,7 @@ impl Brief {
             ServiceId::of_workload(cluster, &object.namespace, &object.kind, &object.name)
         });
         let changed = Vec::from_iter(changed);
-        let mut dependencies = Vec::from_iter(&changed);
+        let mut dependencies: Vec<_> = changed.iter().chain(suspects).collect();
         for (caller, callee) in edges {
             callers.extend(concerned.contains(&callee).then_some(caller));
             dependencies.extend(concerned.contains(&caller).then_some(callee));
@@ -142,6 +151,14 @@ impl Brief {
             .with_reach(Reach::Options)
             .blind_to(self.incident.clone())
     }
+}
+
+/// Returns the workload whose team an investigation is for.
+pub(crate) fn home_of<'a>(record: &'a IncidentRecord, offer: Option<&'a Action>) -> &'a ServiceId {
+    let (owner, target) = (record.owner(), offer.map(|action| &action.service));
+    target
+        .filter(|target| target.namespace != owner.namespace)
+        .unwrap_or(owner)
 }
 
 /// Adds the services whose namespaces are not among those of `known` yet.

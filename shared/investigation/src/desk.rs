@@ -1,7 +1,7 @@
 //! Follows the incidents on the bus, starts an investigation for each that reaches a person, and
 //! publishes its progress. It runs beside the agents, so nothing of theirs waits for it.
 
-use crate::brief::{FindPassages, add_namespaces};
+use crate::brief::{FindPassages, add_namespaces, home_of};
 use crate::cache::ConclusionCache;
 use crate::health::{ModelHealth, Shortage, probe};
 use crate::inquiry::{Inquiry, Progress, Team};
@@ -17,6 +17,7 @@ use picket_core::incident_record::IncidentRecord;
 use picket_core::investigation::{Investigation, InvestigationEnd, PublishedInvestigation};
 use picket_core::ledger::EntryState;
 use picket_core::ports::{Bus, ModelClient, PortResult};
+use picket_core::readers::Sharing;
 use picket_core::time::Timestamp;
 use picket_core::topics;
 use std::cmp::Reverse;
@@ -39,6 +40,7 @@ pub struct Investigations<M, B> {
     kinds: Vec<AgentKind>,
     covers_existing: bool,
     shows_diagnosis: bool,
+    sharing: Sharing,
     revision: u64,
     /// The open incidents, and those whose last run is not published yet.
     cases: BTreeMap<IncidentId, Case>,
@@ -94,6 +96,7 @@ impl<M: ModelClient + 'static, B: Bus> Investigations<M, B> {
             kinds: kinds.to_vec(),
             covers_existing: settings.investigation.covers_existing,
             shows_diagnosis: true,
+            sharing: Sharing::OwnPart,
             revision: 0,
             cases: BTreeMap::new(),
             tasks: JoinSet::new(),
@@ -104,6 +107,12 @@ impl<M: ModelClient + 'static, B: Bus> Investigations<M, B> {
     #[must_use]
     pub fn without_diagnosis(mut self) -> Self {
         self.shows_diagnosis = false;
+        self
+    }
+
+    #[must_use]
+    pub fn with_sharing(mut self, sharing: Sharing) -> Self {
+        self.sharing = sharing;
         self
     }
 
@@ -186,7 +195,7 @@ impl<M: ModelClient + 'static, B: Bus> Investigations<M, B> {
                 continue;
             }
             case.retries.begin(case.record.incident.severity, is_down);
-            let mut inquiry = case.begin(run, may_suggest);
+            let mut inquiry = case.begin(run, may_suggest, self.sharing);
             if !self.shows_diagnosis {
                 inquiry.record.diagnosis = None;
                 inquiry.record.decision = None;
@@ -355,9 +364,10 @@ impl Case {
         let Some(published) = &mut self.published else {
             self.published = Some(PublishedInvestigation {
                 incident: self.record.incident.id.clone(),
-                services: vec![self.record.incident.service.clone()],
+                services: vec![home_of(&self.record, run.offer.as_ref()).clone()],
                 investigation: run,
                 earlier: Vec::new(),
+                of_owner: None,
             });
             return;
         };
@@ -392,12 +402,15 @@ impl Case {
         }
     }
 
-    fn begin(&mut self, run: Investigation, may_suggest: bool) -> Inquiry {
+    fn begin(&mut self, run: Investigation, may_suggest: bool, sharing: Sharing) -> Inquiry {
         let offer = run.offer.clone();
-        let mut services = vec![self.record.incident.service.clone()];
-        add_namespaces(&mut services, offer.iter().map(|action| &action.service));
+        let services = vec![home_of(&self.record, offer.as_ref()).clone()];
         self.show(run.clone());
-        let (progress, mut running) = watch::channel((run, services));
+        let (progress, mut running) = watch::channel(Progress {
+            run,
+            services,
+            of_owner: None,
+        });
         running.mark_changed();
         self.running = Some(running);
         self.follow_run();
@@ -407,6 +420,7 @@ impl Case {
             offer,
             is_first: self.published.iter().all(|known| known.earlier.is_empty()),
             may_suggest,
+            sharing,
             progress,
         }
     }
@@ -420,8 +434,25 @@ impl Case {
         if matches!(state, Ok(false)) {
             return false;
         }
-        let (run, services) = running.borrow_and_update().clone();
+        let Progress {
+            run,
+            mut services,
+            of_owner,
+        } = running.borrow_and_update().clone();
         add_namespaces(&mut published.services, &services);
+        // The fault may have moved since an earlier run, which has read another namespace.
+        let has_moved = services.len() == 1 && published.services.len() > 1;
+        let confined = of_owner.or_else(|| has_moved.then(|| run.clone()));
+        if let Some(investigation) = confined.filter(|run| run.conclusion.is_some()) {
+            services.truncate(1);
+            published.of_owner = Some(Box::new(PublishedInvestigation {
+                incident: published.incident.clone(),
+                services,
+                investigation,
+                earlier: Vec::new(),
+                of_owner: None,
+            }));
+        }
         published.investigation = run;
         self.must_publish = true;
         if state.is_err() {

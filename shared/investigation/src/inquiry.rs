@@ -7,13 +7,21 @@ use crate::{Investigator, Sources, Task, investigate};
 use picket_core::action::Action;
 use picket_core::ids::{AgentKind, ServiceId};
 use picket_core::incident_record::IncidentRecord;
-use picket_core::investigation::{Investigation, InvestigationEnd};
+use picket_core::investigation::{Investigation, InvestigationEnd, OfferVerdict};
 use picket_core::ports::ModelClient;
+use picket_core::readers::Sharing;
 use std::sync::Arc;
 use tokio::sync::watch;
 
-/// A run so far, with a service of each namespace that its models have read.
-pub(crate) type Progress = (Investigation, Vec<ServiceId>);
+/// A run so far.
+#[derive(Clone)]
+pub(crate) struct Progress {
+    pub run: Investigation,
+    /// A service of each namespace that its models have read, that of the fault first.
+    pub services: Vec<ServiceId>,
+    /// A further run within the first of them, if the models have read others too.
+    pub of_owner: Option<Investigation>,
+}
 
 /// What all investigations of a process share.
 pub(crate) struct Team<M> {
@@ -30,15 +38,23 @@ pub(crate) struct Inquiry {
     /// After a failed repair, an earlier conclusion is in doubt.
     pub is_first: bool,
     pub may_suggest: bool,
+    pub sharing: Sharing,
     pub progress: watch::Sender<Progress>,
 }
 
 impl Inquiry {
     pub async fn run<M: ModelClient>(self, team: Arc<Team<M>>) {
         let (sources, record) = (&*team.sources, &self.record);
-        let brief = Brief::prepare(sources, record, self.offer.clone(), &team.passages).await;
+        let brief = Brief::prepare(
+            sources,
+            record,
+            self.offer.clone(),
+            &team.passages,
+            self.sharing,
+        )
+        .await;
         self.progress
-            .send_modify(|(_, read)| add_namespaces(read, &brief.services));
+            .send_modify(|known| add_namespaces(&mut known.services, &brief.services));
         let reused = if self.is_first {
             team.cache.reuse(sources, record, &brief).await
         } else {
@@ -48,7 +64,7 @@ impl Inquiry {
             Some(run) => run,
             None => self.ask_models(&team, &brief).await,
         };
-        let services = self.progress.borrow().1.clone();
+        let services = self.progress.borrow().services.clone();
         let obstacle = obstacle_to_trust(&run);
         if !run.is_reused && obstacle.is_none() && services == brief.services {
             team.cache.remember(record, &brief, &run);
@@ -69,11 +85,43 @@ impl Inquiry {
                 Err(why) => run.assessment = Some(format!("Picket suggests nothing: {why}.")),
             }
         }
-        self.progress.send_modify(|(shown, _)| {
-            *shown = Investigation {
-                started_at: shown.started_at,
+        let verdict = brief.offer.as_ref().and_then(|offer| run.verdict_on(offer));
+        let verdict = verdict.map(|(_, verdict)| verdict);
+        let has_left_owner = run.conclusion.is_some()
+            && self.sharing == Sharing::OwnPart
+            && services.len() > 1
+            && services[0].has_team();
+        self.progress.send_modify(|known| {
+            known.run = Investigation {
+                started_at: known.run.started_at,
                 ..run
             };
+        });
+        if has_left_owner {
+            self.ask_for_owner(&team, brief, verdict).await;
+        }
+    }
+
+    /// Asks again without the other namespaces, because the owner may not read what a model says
+    /// that has seen them. The wider run's `verdict` on the offer repeats nothing, so it still counts.
+    async fn ask_for_owner<M: ModelClient>(
+        &self,
+        team: &Team<M>,
+        mut brief: Brief,
+        verdict: Option<OfferVerdict>,
+    ) {
+        brief.callers.clear();
+        brief.dependencies.clear();
+        let (scope, task) = (brief.scope(&brief.services), Task::incident(brief));
+        let mut run = investigate(&team.models[0], &*team.sources, &scope, &task, |_, _| {}).await;
+        if let Some(conclusion) = &mut run.conclusion {
+            conclusion.offer = conclusion.offer.max(verdict);
+        }
+        self.progress.send_modify(|known| {
+            known.run.tokens = known.run.tokens.saturating_add(run.tokens);
+            known.run.cost_usd += run.cost_usd;
+            run.started_at = known.run.started_at;
+            known.of_owner = Some(run);
         });
     }
 
@@ -83,9 +131,9 @@ impl Inquiry {
         let mut running = Vec::new();
         for (place, model) in team.models.iter().enumerate() {
             let on_change = move |run: &Investigation, services: &[ServiceId]| {
-                self.progress.send_modify(|(shown, read)| {
-                    add_namespaces(read, services);
-                    show(shown, run, place == 0);
+                self.progress.send_modify(|known| {
+                    add_namespaces(&mut known.services, services);
+                    show(&mut known.run, run, place == 0);
                 });
             };
             running.push(investigate(model, &*team.sources, &scope, &task, on_change));

@@ -136,7 +136,7 @@ impl Run<'_> {
             record.rounds += 1;
             let (account, model) = (&request.account, &record.model);
             let key = format!(
-                "{account}\n{model}\n{}\n{}",
+                "{account}\n{model}\n{}\n{}\n{has_neighbours}",
                 record.started_at.0, record.rounds
             );
             let key = Digest::of(key.as_bytes());

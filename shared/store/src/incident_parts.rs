@@ -55,7 +55,7 @@ pub struct IncidentParts {
     pub pod_evidence: Vec<PodEvidence>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub post_mortem: Option<ConfirmedPostMortem>,
-    /// Show it only to those for whom [`crate::sees_investigation`] holds.
+    /// Show it only through [`crate::shown_investigation`].
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub investigation: Option<PublishedInvestigation>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]

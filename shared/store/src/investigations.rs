@@ -67,23 +67,23 @@ pub fn investigation_of(
             services: services.cloned().collect(),
             investigation,
             earlier: Vec::new(),
+            of_owner: None,
         })
     })
 }
 
-/// Returns true if the investigation is about this incident, and the caller sees both the incident
-/// and all that the model has read. A model can retell that without a name, so nothing is masked.
+/// Returns the version of an investigation that the caller may read, if it is about this incident.
 #[must_use]
-pub fn sees_investigation(
+pub fn shown_investigation<'a>(
     access: &Access,
     sharing: Sharing,
     record: &IncidentRecord,
-    published: &PublishedInvestigation,
-) -> bool {
-    let reader = Reader::of_caller(access, record.incident.agent, sharing);
-    is_about(published, &record.incident)
-        && record.workload_of(&reader).is_some()
-        && (sharing == Sharing::Everything || sees_all(access, &published.services))
+    published: &'a PublishedInvestigation,
+) -> Option<&'a PublishedInvestigation> {
+    record.workload_of(&Reader::of_caller(access, record.incident.agent, sharing))?;
+    let reads = |read: &[ServiceId]| sharing == Sharing::Everything || sees_all(access, read);
+    let shown = published.readable(reads);
+    shown.filter(|_| is_about(published, &record.incident))
 }
 
 /// Returns a row for each run, so that each is counted. Only the newest row is read, and it has
@@ -106,6 +106,7 @@ pub fn rows(published: &PublishedInvestigation) -> Vec<Vec<Cell>> {
             services: published.services.clone(),
             investigation: run.clone(),
             earlier: Vec::new(),
+            of_owner: None,
         })
     });
     earlier.chain([row(published)]).collect()

@@ -58,7 +58,7 @@ pub use documents::{RunbookMetadata, remedies_by_cause};
 pub use findings::FindingQuery;
 pub use follow::{LedgerAndBusReader, OversightReader};
 pub use incident_parts::IncidentParts;
-pub use investigations::{ConclusionCounts, ConclusionMark, investigation_of, sees_investigation};
+pub use investigations::{ConclusionCounts, ConclusionMark, investigation_of, shown_investigation};
 pub use journal::BatchJournal;
 pub use location::{AnyStore, StoreLocation};
 pub use measures::{

@@ -113,24 +113,24 @@ impl Surroundings {
         all.filter(|id| self.incidents.contains_key(id))
     }
 
-    /// Returns an investigation only if the receiver may read about all that the model has read.
+    /// Returns the version of an investigation that the receiver may read.
     pub(crate) fn investigation_for(
         &self,
         incident: &IncidentId,
         receiver: &str,
         routes: &Routes,
     ) -> Option<&PublishedInvestigation> {
-        let found = self.investigations.get(incident)?;
-        let (own, others) = found.services.split_first()?;
-        // Each stands for its namespace, and a route for one workload opens only that of its messages.
-        let shows_namespace = |service: &ServiceId| {
-            let namespace = ServiceId::new(service.cluster.clone(), &service.namespace, "");
-            (service.cluster == own.cluster && service.namespace == own.namespace)
-                || routes.shows(receiver, &namespace)
-        };
-        let reads_all = routes.shows(receiver, own) && others.iter().all(shows_namespace);
-        // A conclusion only follows a page, so its receiver has a part in the incident.
-        (reads_all || routes.sharing() == Sharing::Everything).then_some(found)
+        self.investigations.get(incident)?.readable(|services| {
+            let own = &services[0];
+            // Each stands for its namespace.
+            let namespace =
+                |one: &ServiceId| ServiceId::new(one.cluster.clone(), &one.namespace, "");
+            let reader = routes.reader(receiver, own);
+            let mut others = services[1..].iter().map(namespace);
+            // A conclusion only follows a page, so its receiver has a part in the incident.
+            routes.sharing() == Sharing::Everything
+                || (routes.shows(receiver, own) && others.all(|other| reader.reads(&other)))
+        })
     }
 
     /// Returns false while no incident has been read from the bus.

@@ -63,6 +63,7 @@ fn found(namespaces: &[&str]) -> PublishedInvestigation {
             ..Investigation::default()
         },
         earlier: Vec::new(),
+        of_owner: None,
     }
 }
 

@@ -23,7 +23,7 @@ use picket_dashboard_api::incidents::Judgement;
 use picket_sign_in::client::ModelWarnings;
 use picket_store::{
     ConclusionMark, IncidentParts, StoreClient as _, StoreRequest, investigation_of,
-    sees_investigation,
+    shown_investigation,
 };
 
 pub fn to_advice(words: ConclusionWords) -> Advice {
@@ -70,8 +70,9 @@ pub fn advice_on(
 /// Like [`advice_on`]. Whoever may not read the investigation still learns of its warning.
 pub fn advice_for_caller(view: &View, entry: &LedgerEntry) -> Option<Advice> {
     let incident = entry.proposal.incident.as_str();
-    if let Some(readable) = view.polled.investigations.get(incident) {
-        return advice_on(entry, readable).map(to_advice);
+    let readable = view.polled.investigations.get(incident);
+    if let Some(advice) = readable.and_then(|readable| advice_on(entry, readable)) {
+        return Some(to_advice(advice));
     }
     let verdict = entry.model_warning(view.whole_investigation(incident)?)?;
     Some(Advice {
@@ -102,7 +103,7 @@ pub fn find(
     let live = view.whole_investigation(record.incident.id.as_str());
     let published = live.or(parts.investigation.as_ref()).cloned();
     let found = investigation_of(record, published)?;
-    sees_investigation(&view.access, view.sharing, record, &found).then_some(found)
+    shown_investigation(&view.access, view.sharing, record, &found).cloned()
 }
 
 pub fn mark_of(run: &Investigation, parts: &IncidentParts) -> Option<Judgement> {

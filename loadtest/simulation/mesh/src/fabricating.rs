@@ -166,6 +166,7 @@ pub fn fabricate_verdict(
             ..Investigation::default()
         },
         earlier: Vec::new(),
+        of_owner: None,
     })
 }
 

@@ -194,16 +194,26 @@ pub struct NamedAction {
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct PublishedInvestigation {
     pub incident: IncidentId,
-    /// A service of each namespace that a model has read, the incident's own first. Only those who
+    /// A service of each namespace that a model has read, that of the fault first. Only those who
     /// may see all of these may read it.
     pub services: Vec<ServiceId>,
     pub investigation: Investigation,
     /// The runs before a new offer or a failed repair, the oldest first; at most two.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub earlier: Vec<Investigation>,
+    /// If there are several `services`: the newest run that has read only the namespace of the fault.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub of_owner: Option<Box<Self>>,
 }
 
 impl PublishedInvestigation {
+    /// Returns the widest version of which the reader may read all that the model has read. A model
+    /// can retell that without a name, so nothing is masked.
+    pub fn readable(&self, reads: impl Fn(&[ServiceId]) -> bool) -> Option<&Self> {
+        let mut versions = std::iter::once(self).chain(self.of_owner.as_deref());
+        versions.find(|version| !version.services.is_empty() && reads(&version.services))
+    }
+
     /// Returns all runs, the newest first.
     pub fn runs(&self) -> impl Iterator<Item = &Investigation> {
         std::iter::once(&self.investigation).chain(self.earlier.iter().rev())

@@ -5,7 +5,9 @@ use crate::{ToolError, ToolOutput};
 use picket_core::incident::IncidentStatus;
 use picket_core::incident_record::IncidentRecord;
 use picket_core::time::{DAY_MS, Timestamp};
-use picket_store::{IncidentParts, NameMask, PageQuery, StoreClient as _, restrict_incident};
+use picket_store::{
+    IncidentParts, NameMask, PageQuery, StoreClient as _, restrict_incident, shown_investigation,
+};
 
 const LISTED_MAX: usize = 20;
 const PAGES_MAX: usize = 10;
@@ -114,9 +116,12 @@ fn describe(
             outcome.unwrap_or_default()
         ));
     }
-    let found = parts.investigation.as_ref().filter(|found| {
-        !call.scope.is_blind() && found.services.iter().all(|one| call.scope.sees(one))
-    });
+    let found = parts
+        .investigation
+        .as_ref()
+        .filter(|_| !call.scope.is_blind());
+    let found =
+        found.and_then(|found| shown_investigation(access, call.scope.sharing, whole, found));
     let conclusion = found.and_then(|found| found.shown().conclusion.as_ref());
     lines.extend(conclusion.map(|one| format!("A model's unverified hypothesis: {}", one.text)));
     for suspect in &record.suspects {

@@ -5,7 +5,7 @@ use super::{DAY_MS, uniform_retention};
 use crate::incident_parts::read_parts;
 use crate::{
     ConclusionMark, RecordBatch, Store, StoreRequest, StoreResponse, StoreService,
-    investigation_of, investigations, sees_investigation,
+    investigation_of, investigations, shown_investigation,
 };
 use picket_core::ids::ServiceId;
 use picket_core::investigation::{Conclusion, Investigation, PublishedInvestigation};
@@ -33,6 +33,7 @@ fn published(newest: Option<&str>) -> PublishedInvestigation {
         services: vec![incident.service, ServiceId::new("east", "bank", "vault")],
         investigation: run(2, newest),
         earlier: vec![run(1, Some("first"))],
+        of_owner: None,
     }
 }
 
@@ -88,28 +89,13 @@ pub async fn runs_are_counted_and_go_with_their_incident<S: Store>(
 fn an_investigation_needs_its_own_incident_and_a_reader_of_all_its_services() {
     let (mut record, mut found) = (sample_incident(1), published(None));
     let (both, shop) = (viewer_of(&[], &["shop", "bank"]), viewer_of(&[], &["shop"]));
-    assert!(sees_investigation(&both, Sharing::OwnPart, &record, &found));
-    assert!(!sees_investigation(
-        &shop,
-        Sharing::OwnPart,
-        &record,
-        &found
-    ));
+    assert!(shown_investigation(&both, Sharing::OwnPart, &record, &found).is_some());
+    assert!(shown_investigation(&shop, Sharing::OwnPart, &record, &found).is_none());
     found.services.clear();
-    assert!(!sees_investigation(
-        &both,
-        Sharing::OwnPart,
-        &record,
-        &found
-    ));
+    assert!(shown_investigation(&both, Sharing::OwnPart, &record, &found).is_none());
 
     record.incident.opened_at = record.incident.opened_at.plus_ms(DAY_MS);
     let of_earlier = published(None);
-    assert!(!sees_investigation(
-        &both,
-        Sharing::OwnPart,
-        &record,
-        &of_earlier
-    ));
+    assert!(shown_investigation(&both, Sharing::OwnPart, &record, &of_earlier).is_none());
     assert_eq!(investigation_of(&record, Some(published(None))), None);
 }

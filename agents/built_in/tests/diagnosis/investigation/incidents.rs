@@ -108,7 +108,7 @@ async fn a_second_model_works_blind_and_its_dissent_is_shown() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_namespace_that_the_model_reads_limits_the_readers() {
+async fn a_namespace_that_the_model_reads_limits_the_readers_but_the_owner_gets_a_conclusion() {
     let ledger = ServiceId::new("east", "bank", "ledger");
     for to in ["callers", "dependencies"] {
         let mut sources = sources_of(&unclear_scene());
@@ -126,6 +126,9 @@ async fn a_namespace_that_the_model_reads_limits_the_readers() {
         let has_read = to == "dependencies";
         assert_eq!(model.has_read("goldbar"), has_read);
         assert_eq!(found.services.contains(&ledger), has_read);
+        let of_owner = found.readable(|read| !read.contains(&ledger)).unwrap();
+        assert!(of_owner.shown().conclusion.is_some());
+        assert!(!json!(of_owner).to_string().contains("goldbar"));
     }
 }
 

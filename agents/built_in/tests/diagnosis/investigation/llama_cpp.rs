@@ -120,7 +120,9 @@ async fn a_question_and_an_investigation_stay_within_their_budgets() {
     }});
     let record = serde_json::from_value(record).unwrap();
     let passages: FindPassages = Arc::new(|_| Vec::new());
-    let task = Task::incident(Brief::prepare(&sources, &record, None, &passages).await);
+    let task = Task::incident(
+        Brief::prepare(&sources, &record, None, &passages, Default::default()).await,
+    );
     let scope = scope.with_reach(Reach::Options);
     let found = investigate(&investigator, &sources, &scope, &task, |_, _| {}).await;
     let is_own_fault = |why: &UnusableReason| ["truncated", "uncited"].contains(&why.as_str());

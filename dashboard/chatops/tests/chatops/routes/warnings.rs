@@ -17,6 +17,7 @@ fn publish(buttons: &Buttons, verdict: OfferVerdict) {
             ..Investigation::default()
         },
         earlier: Vec::new(),
+        of_owner: None,
     };
     let all = &buttons.surroundings;
     all.send_modify(|all| all.add_investigation(found));

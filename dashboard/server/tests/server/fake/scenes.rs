@@ -204,6 +204,7 @@ pub fn warning_against(entry: &LedgerEntry, text: &str, also_read: &str) -> Publ
         ],
         investigation: run,
         earlier: Vec::new(),
+        of_owner: None,
     }
 }
 

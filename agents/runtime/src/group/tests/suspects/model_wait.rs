@@ -69,6 +69,7 @@ async fn only_a_warning_turns_a_previewed_repair_into_an_offer() {
                     ..Investigation::default()
                 },
                 earlier: Vec::new(),
+                of_owner: None,
             };
             let topic = topics::INVESTIGATION.at(&found.incident);
             topic.put(&mesh.bus, &found).await.unwrap();
