@@ -38,9 +38,13 @@ pub(crate) fn describe_veto(action: &Action, veto: Objection) -> String {
 /// Returns what is known about the fault, without any action.
 pub(crate) fn assess(facts: &Facts<'_>) -> Assessment {
     let (scene, place, runbook) = (facts.scene, &facts.place, facts.runbook());
-    let is_own = facts
-        .kind()
-        .is_some_and(|kind| matches!(kind.end, End::Own | End::Caller));
+    // A dependency that is down also gives errors that otherwise blame the caller: no route, no name.
+    let root = &scene.incident.service;
+    let is_outage = place.dependency.as_ref() == Some(root) && scene.is_down(root);
+    let is_own = !is_outage
+        && facts
+            .kind()
+            .is_some_and(|kind| matches!(kind.end, End::Own | End::Caller));
     let errors = Errors {
         scene,
         since: facts.harm.since,

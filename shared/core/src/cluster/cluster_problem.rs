@@ -72,6 +72,9 @@ impl ClusterProblem {
 pub struct ApiFacts {
     /// One sentence. A message of the cluster or of a program may follow a colon.
     pub summary: String,
+    /// What this kind of problem means, for a page whose title has said all of the summary.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub meaning: Option<String>,
     /// Set if the summary is about pods.
     pub pods: Option<PodFacts>,
     /// Earlier changes, and symptoms elsewhere.

@@ -98,6 +98,18 @@ pub struct Details {
     /// The playbook whose action is offered.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub playbook: Option<Box<PlaybookRef>>,
+    #[serde(skip_serializing_if = "PlaybookNotes::is_empty")]
+    pub playbook_notes: PlaybookNotes,
+    /// The latest diagnosis, if this is an earlier one on which Picket has acted.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub latest: Option<Box<crate::diagnosis::Diagnosis>>,
+    /// Since when the cluster's API has shown the incident's service as down.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub down_since: Option<Timestamp>,
+    /// True if requests stopped reaching the service's pods long after the incident began. That is
+    /// a fault of its own, which the observer's page tells.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub has_later_cut_off: bool,
     /// The names of the alerts of the incident's service that ended before the incident did.
     #[serde(skip_serializing_if = "BTreeSet::is_empty")]
     pub ended_alerts: BTreeSet<String>,
@@ -200,6 +212,26 @@ pub struct BrokenWorkload {
     /// Its repair, while that waits for approval.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub offer: Option<EntryId>,
+    /// True once its part of the incident has ended.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_over: bool,
+}
+
+/// Why a team's playbook does not run, as sentences without a full stop.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct PlaybookNotes {
+    /// Describes a suspension that began during the incident.
+    pub suspension: Option<String>,
+    /// Says which labels keep one of the incident's alerts from its playbook.
+    pub missing_labels: Option<String>,
+}
+
+impl PlaybookNotes {
+    #[must_use]
+    pub const fn is_empty(&self) -> bool {
+        self.suspension.is_none() && self.missing_labels.is_none()
+    }
 }
 
 /// What is known about a release.

@@ -202,6 +202,20 @@ impl Reading<'_> {
         if let Some((step, command)) = self.next_step_among_teams() {
             return (Some(step), command);
         }
+        if self.incident.is_about_dns() {
+            let step = "Check the DNS pods and their endpoints. If they are ready, look for a network \
+                        policy or a packet filter that blocks port 53";
+            let namespace = match self.incident.service.namespace.as_str() {
+                "_" => "kube-system",
+                own => own,
+            };
+            let command =
+                format!("kubectl -n {namespace} get pods,endpointslices,networkpolicies -o wide");
+            return (
+                Some(step.to_owned()),
+                is_plain(namespace, "-").then_some(command),
+            );
+        }
         if self.incident.service.is_data_source() {
             let step = "Check the data source and the queries in Grafana. Until they work, these \
                         alert rules watch nothing";

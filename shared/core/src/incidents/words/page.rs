@@ -19,6 +19,9 @@ use crate::severity::Severity;
 use serde::{Deserialize, Serialize};
 use std::fmt::Display;
 
+/// A page lists this many other workloads.
+const ALSO_MAX: usize = 8;
+
 /// The lines of a page, apart from its next step. An empty one is left out.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
@@ -62,6 +65,7 @@ impl PageLines {
         let mut lines = Self {
             what: clip(&reading.capitalise(&title), TITLE_BYTES_MAX),
             why: reading.why(&title, sentences, upgrade.is_some()),
+            also: other_broken_workloads(record),
             runbook: reading.runbook_link().unwrap_or_default().to_owned(),
             ..Self::default()
         };
@@ -169,13 +173,20 @@ impl PageLines {
         let what = title.strip_prefix(&named).unwrap_or(&title);
         let mut lines = Self::new(if what.is_empty() { why } else { what }, why);
         if reading.repeats(why, &lines.what) {
-            let change = reading.api().and_then(|api| api.change.clone());
-            let mut seen = change
+            let known = reading
+                .api()
                 .into_iter()
-                .chain(reading.api_remarks())
-                .chain(sentences.into_iter().flatten());
-            let fact = seen.find(|fact| !reading.repeats(fact, &lines.what));
-            lines.why = to_sentence(&reading.capitalise(fact.as_deref().unwrap_or(NO_CAUSE)));
+                .flat_map(|api| [&api.meaning, &api.change]);
+            let mut facts: Vec<_> = known.flatten().cloned().collect();
+            if facts.is_empty() {
+                let mut seen = reading.api_remarks().chain(sentences.into_iter().flatten());
+                let fact = seen.find(|fact| !reading.repeats(fact, &lines.what));
+                facts.push(fact.unwrap_or_else(|| NO_CAUSE.to_owned()));
+            }
+            let facts = facts
+                .iter()
+                .map(|fact| to_sentence(&reading.capitalise(fact)));
+            lines.why = facts.collect::<Vec<_>>().join(" ");
         }
         lines
     }
@@ -235,6 +246,26 @@ impl PageLines {
             .collect::<Vec<_>>()
             .join(" ")
     }
+}
+
+/// Lists the other workloads that the change still breaks, those with an offer first.
+fn other_broken_workloads(record: &IncidentRecord) -> Vec<String> {
+    let all = record.details().same_change.iter();
+    let mut others: Vec<_> = all.filter(|broken| !broken.is_over).collect();
+    others.sort_by_key(|broken| (broken.offer.is_none(), &broken.workload));
+    let mut lines: Vec<_> = others
+        .iter()
+        .take(ALSO_MAX)
+        .map(|broken| match &broken.offer {
+            Some(entry) => format!("{}: picket approve {entry}", broken.workload),
+            None => format!("{} is hit by the same change", broken.workload),
+        })
+        .collect();
+    if others.len() > lines.len() {
+        let more = others.len() - lines.len();
+        lines.push(format!("{more} more workloads on the dashboard"));
+    }
+    lines
 }
 
 impl Reading<'_> {

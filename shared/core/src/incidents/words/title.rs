@@ -418,7 +418,9 @@ impl Reading<'_> {
         };
         let reason = self.evidence.first();
         let reason = reason.map(|one| format!("The cluster's API shows this as {}", one.text));
-        let detail = message.map(str::to_owned);
+        let detail = message
+            .map(str::to_owned)
+            .or_else(|| self.api()?.meaning.clone());
         let has_ended = !self.is_over && self.api().is_some_and(|api| api.has_ended);
         let end = has_ended.then(|| "The cluster's API no longer shows this".to_owned());
         (title, vec![end.or(detail).or(reason), self.api_change()])
