@@ -1,6 +1,7 @@
 //! The view of one cluster that the agents of a process share.
 
 mod context;
+mod deleted_namespaces;
 mod readiness;
 mod requests;
 mod surroundings;
@@ -15,7 +16,7 @@ use super::requests::RequestRecords;
 use super::suspects::{clears_rollout, problem_anomaly};
 use super::worsening::Worsenings;
 use super::{AgentProfile, AgentSettings, WorkloadUsage};
-use context::readings_of_all_services;
+use context::{declare_limits, readings_of_all_services};
 use picket_core::anomaly::{Anomaly, Symptom};
 use picket_core::blind_spot::BlindSpot;
 use picket_core::facts::ClusterFacts;
@@ -460,6 +461,7 @@ impl ClusterView {
                 cleared.extend(clears_rollout(failure, service).then(|| service.clone()));
             }
         }
+        let mut events = self.leave_deleted_namespaces(&mut deviations, now);
         let is_measured = |service: &_| self.detector.readings(service, now).is_measured();
         self.unproven
             .update(&self.facts_cache.readings, is_measured, now);
@@ -491,7 +493,6 @@ impl ClusterView {
         }
         let services = readings.keys();
         let resting: BTreeSet<_> = services.filter(|id| self.is_resting(id, now)).collect();
-        let mut events = Vec::new();
         for (profile, correlator) in &mut self.correlators {
             let mut anomalies = deviations.clone();
             if profile.kind == AgentKind::SecOps && !settings.replay {
@@ -552,23 +553,6 @@ impl ClusterView {
     /// Returns the time up to which the metrics are complete at `now`.
     pub(super) const fn metrics_complete_until(&self, now: Timestamp) -> Timestamp {
         self.detector.metrics_complete_until(now)
-    }
-}
-
-/// Gives the detector the limits from the cluster's API, which only some exporters report.
-fn declare_limits(detector: &mut Detector, cache: &ClusterStateCache) {
-    for (service, known) in &cache.readings {
-        if let Some(main) = &known.container {
-            detector.declare_limits(
-                service,
-                main,
-                known.memory_limit_bytes,
-                known.cpu_limit_cores,
-            );
-        }
-        for other in &known.containers {
-            detector.declare_limits(service, &other.name, other.memory_limit_bytes, None);
-        }
     }
 }
 

@@ -6,7 +6,7 @@ use picket_core::log_patterns::NewLogPatterns;
 use picket_core::ports::{Bus, PortResult, Readings};
 use picket_core::time::Timestamp;
 use picket_core::topics::{self, PublishedFacts, PublishedService};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 /// The observer has stopped reading logs that are older, so they say nothing about the present.
@@ -18,6 +18,7 @@ pub(super) struct ClusterStateCache {
     /// `None` until the observer has read the cluster once.
     pub facts: Option<Arc<ClusterFacts>>,
     pub readings: BTreeMap<ServiceId, Readings>,
+    pub deleted_namespaces: BTreeSet<String>,
     /// Updates of single services that arrived before the first cluster-wide state.
     early: BTreeMap<ServiceId, ServiceFacts>,
     facts_revision: u64,
@@ -80,6 +81,7 @@ impl ClusterStateCache {
             || std::mem::take(&mut self.early),
             |facts| Arc::unwrap_or_clone(facts).services,
         );
+        self.deleted_namespaces = published.deleted_namespaces;
         self.facts = Some(Arc::new(ClusterFacts {
             services: known,
             ..published.facts

@@ -137,6 +137,7 @@ pub fn published_facts(seq: u64, echo: Timestamp) -> PublishedFacts {
         },
         readings: Default::default(),
         services_apart: true,
+        deleted_namespaces: Default::default(),
     }
 }
 

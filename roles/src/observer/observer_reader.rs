@@ -224,6 +224,10 @@ impl ClusterReader for ObserverReader {
         self.cluster.suspects(signs).await
     }
 
+    fn deleted_namespaces(&self, now: Timestamp) -> BTreeSet<String> {
+        self.cluster.deleted_namespaces(now)
+    }
+
     fn names(&self) -> Option<Vec<WorkloadNames>> {
         self.cluster.names()
     }

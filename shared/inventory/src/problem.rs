@@ -18,10 +18,16 @@ use std::fmt;
 pub type FindProblems = fn(&Inventory, Timestamp) -> Vec<Problem>;
 
 impl Inventory {
-    /// Returns all problems at this time, worst first.
+    /// Returns all problems at this time, worst first. A deleted namespace has none, unless they
+    /// affect another namespace.
     #[must_use]
     pub fn problems(&self, finders: &[FindProblems], now: Timestamp) -> Vec<Problem> {
         let mut problems: Vec<_> = finders.iter().flat_map(|find| find(self, now)).collect();
+        let deleted = self.history.deleted_namespaces(now);
+        problems.retain(|problem| {
+            let mut subjects = std::iter::once(&problem.workload).chain(&problem.affected);
+            subjects.any(|subject| !deleted.contains(&subject.namespace))
+        });
         problems.sort_by(|a, b| {
             (a.impact, a.since, &a.workload).cmp(&(b.impact, b.since, &b.workload))
         });
@@ -82,17 +88,22 @@ impl Problem {
             log: None,
             node: None,
             facts: Box::new(ApiFacts {
+                meaning: Some(reason.meaning().to_owned()),
                 next: Some(next),
                 ..ApiFacts::default()
             }),
         }
     }
 
+    pub fn edit_advice(&mut self, edit: impl FnOnce(&mut Advice)) {
+        let next = self.facts.next.get_or_insert_default();
+        edit(next);
+        self.next_step = next.to_string();
+    }
+
     /// Adds a sentence to the next step.
     pub fn add_advice(&mut self, sentence: String) {
-        let next = self.facts.next.get_or_insert_default();
-        next.more.push(sentence);
-        self.next_step = next.to_string();
+        self.edit_advice(|next| next.more.push(sentence));
     }
 
     /// `output` is the end of `log`.
@@ -138,6 +149,8 @@ pub struct ContainerLog {
 pub enum ProblemReason {
     /// A node is not ready or has stopped reporting its status.
     NodeNotReady,
+    /// A node is cordoned or has a taint that evicts, and its pods find no other node.
+    NodeDrained,
     /// A ResourceQuota prevents the creation of pods.
     QuotaExceeded,
     /// Pods cannot be created.
@@ -214,6 +227,7 @@ impl ProblemReason {
     pub const fn as_str(self) -> &'static str {
         match self {
             Self::NodeNotReady => "NodeNotReady",
+            Self::NodeDrained => "NodeDrained",
             Self::QuotaExceeded => "QuotaExceeded",
             Self::FailedCreate => "FailedCreate",
             Self::UnboundVolume => "UnboundPersistentVolumeClaim",
@@ -260,6 +274,70 @@ impl ProblemReason {
         Self::GatewayNotServing,
     ];
 
+    /// Returns what the state means, in words that a summary does not use.
+    const fn meaning(self) -> &'static str {
+        match self {
+            Self::NodeNotReady => {
+                "Its pods get no requests until the node is back or they are replaced"
+            }
+            Self::NodeDrained => "Evicted pods stay down until a node takes them",
+            Self::QuotaExceeded => "The namespace's quota has no room for what a new pod requests",
+            Self::FailedCreate => "The controller keeps trying, but what it creates is rejected",
+            Self::UnboundVolume => "A pod cannot use a claim that has no working volume",
+            Self::SchedulingGated => "The scheduler ignores a pod until all its gates are removed",
+            Self::FailedScheduling => "A pod cannot start until a node takes it",
+            Self::ImagePull => "A container cannot start until its node has the image",
+            Self::CannotStart => "The container's program never runs, so it has no log",
+            Self::FailedMount => "No container of a pod starts until all its volumes are mounted",
+            Self::FailedSetup => "The kubelet is still preparing the pod or pulling an image",
+            Self::OutOfMemory => {
+                "The kernel kills a container that needs more memory than it may use"
+            }
+            Self::CrashLoop => {
+                "The kubelet waits longer before each restart, and the pod serves nothing meanwhile"
+            }
+            Self::JobFailed => "Its work stays undone until a run succeeds",
+            Self::JobNotFinishing => {
+                "A run counts as a success only once all its containers have ended well"
+            }
+            Self::Evicted => "The cluster has ended a pod before its time",
+            Self::Initializing => {
+                "The main containers start only after all init containers have succeeded"
+            }
+            Self::Unhealthy => "A pod that is not ready gets no requests from its Services",
+            Self::Terminating => {
+                "A deleted pod stays until its node has stopped it and its finalizers are removed"
+            }
+            Self::RolloutStuck => "No new pod has become ready within progressDeadlineSeconds",
+            Self::MissingPods => "Its controller has not created them, and reports no error",
+            Self::NodePressure => "The node takes fewer new pods, and may evict those that it has",
+            Self::NoEndpoints => "Requests to a Service without ready pods fail",
+            Self::ServiceDeleted => "Callers can no longer look up the Service's name",
+            Self::PortMismatch => "Requests fail if no program listens on the target port",
+            Self::ForeignEndpoints => {
+                "A share of the Service's requests goes to pods that may not answer them"
+            }
+            Self::MissingBackend => {
+                "The proxy has nowhere to send these requests, so it answers with an error"
+            }
+            Self::RouteNotAccepted => "No proxy serves the route, so its requests never arrive",
+            Self::GatewayNotServing => {
+                "Requests for its routes do not reach the workloads behind it"
+            }
+            Self::WebhookUnavailable => {
+                "The API server refuses every write that it would ask this webhook about"
+            }
+            Self::EvictionBlocked => "A drain waits for as long as the budget allows no eviction",
+            Self::StuckOnFinalizer => {
+                "Kubernetes removes an object only after its finalizers are gone"
+            }
+            Self::AutoscalerBlind => "Without metrics, the number of pods does not follow the load",
+            Self::AutoscalerCannotScale => "The number of pods does not follow the load",
+            Self::AutoscalerAtMaximum => "More load will get no more pods",
+            Self::Certificate => "Clients cannot connect over TLS without a valid certificate",
+        }
+    }
+
     /// Returns the matching symptom in the agents' catalogue.
     #[must_use]
     pub const fn symptom(self) -> Option<Symptom> {
@@ -281,6 +359,7 @@ impl ProblemReason {
             | Self::QuotaExceeded
             | Self::FailedCreate => Some(Symptom::ReplicasUnavailable),
             Self::NodeNotReady
+            | Self::NodeDrained
             | Self::UnboundVolume
             | Self::JobFailed
             | Self::JobNotFinishing

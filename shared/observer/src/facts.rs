@@ -67,10 +67,17 @@ impl<B: Bus, C: Coordinator, R: ClusterReader> Observer<B, C, R> {
             self.read_playbooks(now).await;
         }
         let rolling_out = self.actions_rolling_out(&open).await;
-        let read = self
+        let mut read = self
             .reader
             .read(&reserved, &self.targets.keys().cloned().collect())
             .await?;
+        // Kubernetes deletes the pods first, so their controllers would look as if they were down.
+        let deleted = self.reader.deleted_namespaces(now);
+        for namespace in deleted.difference(&self.deleted_namespaces) {
+            tracing::info!(%namespace, "Ignoring the workloads of a deleted namespace");
+        }
+        read.retain(|(id, ..)| !deleted.contains(&id.namespace));
+        self.deleted_namespaces = deleted;
         // Backdate the timestamp, because Kubernetes watches may not have reported the newest
         // changes yet.
         let lag_ms = self.reader.staleness_ms().min(EVENT_LAG_MS_MAX);
@@ -139,6 +146,7 @@ impl<B: Bus, C: Coordinator, R: ClusterReader> Observer<B, C, R> {
             facts: facts.without_services(),
             readings: BTreeMap::new(),
             services_apart: true,
+            deleted_namespaces: self.deleted_namespaces.clone(),
         };
         self.known = Some(facts);
         self.pods_read_at = now;

@@ -142,6 +142,8 @@ pub struct Observer<B, C, R> {
     foreign_changes: ExternalChangeTracker,
     /// The cluster's state as it was last published on the bus.
     known: Option<ClusterFacts>,
+    /// See [`ClusterReader::deleted_namespaces`]. Their workloads are left out of `known`.
+    deleted_namespaces: BTreeSet<String>,
     /// The last report of the cluster's state that the coordinator accepted.
     posted: Option<ClusterFacts>,
     /// Whether that report began with a full one, of which rule level 1 stores only some fields.
@@ -218,6 +220,7 @@ impl<B: Bus, C: Coordinator, R: ClusterReader> Observer<B, C, R> {
             grades: Vec::new(),
             foreign_changes: ExternalChangeTracker::default(),
             known: None,
+            deleted_namespaces: BTreeSet::new(),
             posted: None,
             was_posted_in_full: false,
             published: ServicePublisher::default(),

@@ -224,6 +224,15 @@ impl<B: Bus, C: Coordinator, R: ClusterReader> Observer<B, C, R> {
                 continue;
             }
             let is_settled = self.settled.contains(id);
+            // Any other grade would undo the action or page.
+            if self.deleted_namespaces.contains(&service.namespace) {
+                if !is_settled {
+                    let why = "its namespace was deleted before the result was known".to_owned();
+                    self.grades.push((id.clone(), Outcome::NoEffect { why }));
+                }
+                excused.push(id.clone());
+                continue;
+            }
             let grade = if is_settled {
                 watch.detect_late_harm(window_ms)
             } else {

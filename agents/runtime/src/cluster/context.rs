@@ -175,6 +175,23 @@ impl ClusterView {
     }
 }
 
+/// Gives the detector the limits from the cluster's API, which only some exporters report.
+pub(super) fn declare_limits(detector: &mut Detector, cache: &ClusterStateCache) {
+    for (service, known) in &cache.readings {
+        if let Some(main) = &known.container {
+            detector.declare_limits(
+                service,
+                main,
+                known.memory_limit_bytes,
+                known.cpu_limit_cores,
+            );
+        }
+        for other in &known.containers {
+            detector.declare_limits(service, &other.name, other.memory_limit_bytes, None);
+        }
+    }
+}
+
 pub(super) fn readings_of_all_services(
     detector: &Detector,
     facts_cache: &ClusterStateCache,

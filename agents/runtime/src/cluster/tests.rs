@@ -1,6 +1,8 @@
 use super::*;
 use crate::samples::{publish, resource, shop};
 use picket_adapters::in_memory::InMemoryBus;
+use picket_core::anomaly::DetectorKind;
+use picket_core::manifest::PriorityClass;
 use picket_core::signal::{MetricPoint, MetricValue, Resource, SignalKind};
 use picket_core::topics;
 use picket_core::workload_names::WorkloadNames;
@@ -118,4 +120,32 @@ async fn cluster_without_telemetry_is_current_only_while_its_observer_reports() 
         view.detect_incidents(&bus, &settings, now).await.unwrap();
         assert_eq!(view.is_telemetry_current(now), is_current, "{second}");
     }
+}
+
+#[test]
+fn a_deleted_namespace_ends_its_incidents_but_not_those_of_its_callers() {
+    let cluster = ClusterName::from("east");
+    let settings = AgentSettings::for_tests(&cluster);
+    let profile = AgentProfile::new(AgentKind::Sre, PriorityClass::Repair);
+    let mut view = ClusterView::new(&cluster, &[profile], &settings);
+    let down = |namespace: &str, second| Anomaly {
+        service: ServiceId::new("east", namespace, "api"),
+        detector: DetectorKind::Direct,
+        ..crate::samples::anomaly(Symptom::CrashLoop, second)
+    };
+    let mut round = |deleted: &[&str], second: i64| {
+        view.facts_cache.deleted_namespaces = deleted.iter().map(|&name| name.into()).collect();
+        let anomalies = vec![down("trial", second), down("front", second)];
+        let events = view.correlate(anomalies, &settings, Timestamp(second * 1000));
+        let changes = events.iter().filter_map(|event| match event {
+            IncidentEvent::Opened(new) => Some(format!("{} opened", new.service.namespace)),
+            IncidentEvent::Resolved(old) => Some(format!("{} ended", old.service.namespace)),
+            IncidentEvent::Updated(_) => None,
+        });
+        changes.collect::<Vec<_>>()
+    };
+    assert_eq!(round(&[], 5), ["front opened", "trial opened"]);
+    assert_eq!(round(&["trial"], 10), ["trial ended"]);
+    // Metrics go on showing the fault.
+    assert!(round(&["trial"], 15).is_empty());
 }

@@ -119,6 +119,7 @@ async fn open_incidents(bus: &JetStreamBus, services: &[ServiceId]) {
         },
         readings: BTreeMap::new(),
         services_apart: true,
+        deleted_namespaces: Default::default(),
     };
     let topic = topics::FACTS.of(&CLUSTER.into());
     topic.put(bus, &report).await.unwrap();

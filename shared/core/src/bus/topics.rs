@@ -24,7 +24,7 @@ use crate::usage_history::WorkloadHistory;
 use crate::workload_names::WorkloadNames;
 
 use serde::{Deserialize, Serialize};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 macro_rules! topics {
     ($($(#[$doc:meta])* $name:ident: $value:ty = $prefix:literal $key:ident,
@@ -169,6 +169,9 @@ pub struct PublishedFacts {
     /// Always true. Without it, agents of the previous release forget the services that they know.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub services_apart: bool,
+    /// See [`crate::ports::ClusterReader::deleted_namespaces`]. Their services count as gone.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub deleted_namespaces: BTreeSet<String>,
 }
 
 /// The state of one service, which the observer publishes for the agents when it has changed.

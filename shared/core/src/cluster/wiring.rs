@@ -16,6 +16,9 @@ pub struct Wiring {
     pub hosts: BTreeSet<String>,
     /// When the newest of those Services was created, and so got its address.
     pub address_since: Option<Timestamp>,
+    /// When a route lately moved its requests to another Service, if that has ready pods.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub route_moved_at: Option<Timestamp>,
     /// The newest Jobs that name one of those Services.
     pub jobs: Vec<ClientJob>,
     /// When the oldest of its running main containers started.

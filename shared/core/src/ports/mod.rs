@@ -272,6 +272,11 @@ pub trait ClusterReader: Send + Sync {
     ) -> impl Future<Output = Option<Vec<ClusterProblem>>> + Send {
         std::future::ready(None)
     }
+    /// Returns the namespaces that are being deleted, and those that went so lately that metrics
+    /// and alerts may still report them.
+    fn deleted_namespaces(&self, _now: Timestamp) -> std::collections::BTreeSet<String> {
+        std::collections::BTreeSet::new()
+    }
     /// Returns the changes that may explain a failure, the most likely first; none without a
     /// history of changes.
     fn suspects(

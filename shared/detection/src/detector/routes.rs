@@ -15,6 +15,8 @@ const MEMORY_MS: i64 = 10 * 60_000;
 const USUAL_MS: i64 = 5 * 60_000;
 /// The refusals must begin as the requests end. Later ones have another cause.
 const SAME_TIME_MS: i64 = 3 * 60_000;
+/// A backend's last request is reported within this time of a move, even with one scrape a minute.
+const LAST_REPORT_MS: i64 = 90_000;
 /// By chance, a steady stream lacks this many requests less than once in 100,000 times.
 const MISSING_MIN: f64 = 12.0;
 /// Some clients give up, and the last report of the backend has taken a part of the refusals.
@@ -75,6 +77,13 @@ pub(super) struct Proxy {
 }
 
 impl Backend {
+    /// Returns true if its requests ended with a move that the cluster's API shows. Unlike
+    /// [`Proxy::has_moved`], this need not wait for the other backend's reports.
+    fn has_ended_at(&self, moved_at: Option<Timestamp>) -> bool {
+        let times = self.requests.last_at().zip(moved_at);
+        times.is_some_and(|(last, at)| last.since_ms(at).abs() <= LAST_REPORT_MS)
+    }
+
     /// Returns the time of its last request, if the proxy has refused the later ones.
     fn loss(&self, not_found: &Counts, now: Timestamp) -> Option<Timestamp> {
         let last = self.requests.last_at()?;
@@ -180,7 +189,9 @@ impl Detector {
             let moved: Vec<_> = moved.map(|(id, _)| id.clone()).collect();
             proxy.backends.retain(|id, _| !moved.contains(id));
             proxy.backends.retain(|id, backend| {
-                let is_listed = services.get(id).is_some_and(|state| !state.is_deleted());
+                let is_wanted = services.get(id).is_some_and(|state| {
+                    !state.is_deleted() && !backend.has_ended_at(state.route_moved_at())
+                });
                 let loss = || {
                     pods(id)
                         .filter(|pods| pods.ready() > 0)
@@ -189,7 +200,7 @@ impl Detector {
                 backend.lost_at = backend
                     .lost_at
                     .or_else(loss)
-                    .filter(|_| goes_on && is_listed);
+                    .filter(|_| goes_on && is_wanted);
                 backend.lost_at.is_some() || backend.requests.last_at().is_some_and(is_recent)
             });
             let all = proxy.backends.iter();
@@ -245,6 +256,9 @@ impl Detector {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use picket_core::pods::WorkloadPods;
+    use picket_core::ports::Readings;
+    use picket_core::wiring::Wiring;
 
     /// Returns whether a route is lost whose requests end after ten minutes. The proxy refuses
     /// `before` requests in each report until then, and `after` from then on.
@@ -285,6 +299,44 @@ mod tests {
         assert!(has_moved(1, 0.0, 30.0) && has_moved(1, 20.0, 50.0));
         assert!(!has_moved(1, 30.0, 30.0) && !has_moved(17, 30.0, 30.0));
         assert!(!has_moved(1, 900.0, 930.0), "chance");
+    }
+
+    #[test]
+    fn a_route_is_not_lost_if_the_api_shows_that_it_moved_as_its_requests_ended() {
+        let [id, proxy_id] = ["old", "proxy"].map(|name| ServiceId::new("east", "shop", name));
+        let now = Timestamp(22 * 30_000);
+        for (moved_s, is_lost) in [(None, true), (Some(590), false), (Some(300), true)] {
+            let mut proxy = Proxy {
+                reported_at: now,
+                ..Proxy::default()
+            };
+            let backend = proxy.backends.entry(id.clone()).or_default();
+            for report in 1..=20 {
+                backend.requests.add(Timestamp(report * 30_000), 30.0);
+            }
+            proxy.not_found.add(now, 300.0);
+            let mut pods = WorkloadPods::default();
+            (pods.desired, pods.current.ready) = (1, 1);
+            let wiring = Wiring {
+                route_moved_at: moved_s.map(|seconds: i64| Timestamp(seconds * 1000)),
+                ..Wiring::default()
+            };
+            let readings = Readings {
+                pods: Some(pods),
+                wiring: Some(Box::new(wiring)),
+                ..Readings::default()
+            };
+            let mut detector = Detector::new(crate::DetectionSettings::default());
+            let position = detector.find_or_add_service(&id, now).unwrap();
+            let state = detector.services.state_at(position);
+            state.observe_workload(Some(&readings), now);
+            detector.proxies.insert(proxy_id.clone(), proxy);
+            assert_eq!(
+                !detector.lost_routes(now).is_empty(),
+                is_lost,
+                "{moved_s:?}"
+            );
+        }
     }
 
     #[test]

@@ -19,6 +19,7 @@ pub(super) struct WorkloadState {
     pub is_deleted: bool,
     revision: Option<i64>,
     has_earlier_revision: bool,
+    route_moved_at: Option<Timestamp>,
 }
 
 impl WorkloadState {
@@ -49,6 +50,11 @@ impl ServiceState {
         self.workload.pods(now)
     }
 
+    /// See [`picket_core::wiring::Wiring::route_moved_at`].
+    pub const fn route_moved_at(&self) -> Option<Timestamp> {
+        self.workload.route_moved_at
+    }
+
     pub const fn is_deleted(&self) -> bool {
         self.workload.is_deleted
     }
@@ -72,6 +78,7 @@ impl ServiceState {
     pub fn observe_workload(&mut self, readings: Option<&Readings>, now: Timestamp) {
         let known = &mut self.workload;
         known.is_deleted = readings.is_none() && known.read.is_some();
+        known.route_moved_at = readings.and_then(|r| r.wiring.as_ref()?.route_moved_at);
         if let Some((readings, pods)) = readings.and_then(|r| Some((r, r.pods?))) {
             let revisions = &readings.circumstances.history.revisions;
             known.read = Some((now, pods));

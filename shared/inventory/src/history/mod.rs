@@ -1,6 +1,7 @@
 //! Records how the objects of a cluster change.
 
 pub(crate) mod config_lines;
+mod deleted_namespaces;
 mod difference;
 mod log;
 mod rollback;
@@ -132,6 +133,11 @@ impl History {
         }
     }
 
+    /// Returns the time that was set last.
+    pub(crate) fn now(&self) -> Timestamp {
+        self.now.unwrap_or_default()
+    }
+
     /// Returns the tracked objects without their status. Keyed hashes stand for confidential values.
     /// Of a workload, it has only the labels of its pods and `metadata` without labels and
     /// annotations. [`Self::whole`] has the rest.
@@ -217,7 +223,7 @@ impl History {
     fn time_of_undated(&self, kind: Kind, namespace: &str) -> Timestamp {
         match self.list_state(kind, namespace) {
             Some(ListState::Restored(saved)) => saved,
-            _ => self.now.unwrap_or_default(),
+            _ => self.now(),
         }
     }
 

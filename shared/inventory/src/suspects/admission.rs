@@ -86,10 +86,12 @@ fn quota(case: &Case<'_>) -> Option<Fit> {
         words.contains(&resource.as_str())
             && (is_rescoped || before.is_none() || amount(limit) < before)
     })?;
-    Some(refusal(
-        case,
-        &format!("they exceed its limit on {resource}"),
-    ))
+    let reason = if case.target.says(&format!("exceeded{start},")) {
+        format!("they exceed its limit on {resource}")
+    } else {
+        format!("it demands a value for {resource}, and they have none")
+    };
+    Some(refusal(case, &reason))
 }
 
 fn limit_range(case: &Case<'_>) -> Option<Fit> {
@@ -256,10 +258,10 @@ pub(super) fn node(case: &Case<'_>) -> Option<Fit> {
         &case.target.template(case.after)["spec"],
         &case.change.object.name,
     );
-    if old.is_null() || new.is_null() || obstacle(old, spec).is_some() {
+    if old.is_null() || new.is_null() || node_obstacle(old, spec).is_some() {
         return None;
     }
-    let (obstacle, message) = obstacle(new, spec)?;
+    let (obstacle, message) = node_obstacle(new, spec)?;
     let why = format!(
         "pods of {} wait for a node, and {name} {obstacle}",
         case.target.name()
@@ -272,7 +274,7 @@ pub(super) fn node(case: &Case<'_>) -> Option<Fit> {
     let nodes = case.after.list(Kind::Node, "");
     let is_last = nodes
         .iter()
-        .all(|(_, node)| self::obstacle(node, spec).is_some());
+        .all(|(_, node)| node_obstacle(node, spec).is_some());
     let support = if is_last {
         Support::Certain
     } else {
@@ -281,8 +283,9 @@ pub(super) fn node(case: &Case<'_>) -> Option<Fit> {
     Some(dated(case, Fit { support, ..fit }))
 }
 
-/// Returns why a node does not take a pod, and the scheduler's word for that.
-fn obstacle(node: &Value, spec: &Value) -> Option<(String, &'static str)> {
+/// Returns why a node does not take a pod with this `spec`, and the scheduler's word for that.
+#[must_use]
+pub fn node_obstacle(node: &Value, spec: &Value) -> Option<(String, &'static str)> {
     let keeps_out = |taint: &&Value| {
         let tolerates = |one: &Value| {
             let agrees = |key: &str| one[key].is_null() || one[key] == taint[key];

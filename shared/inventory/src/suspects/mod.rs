@@ -7,6 +7,7 @@
 mod admission;
 mod config;
 mod entrance;
+mod moves;
 mod network;
 mod operator;
 mod past;
@@ -22,6 +23,8 @@ mod way_back;
 
 use crate::history::differences;
 use crate::{Inventory, Kind, ProblemReason};
+pub use admission::node_obstacle;
+pub use moves::RouteMove;
 pub use operator::way_through_operator;
 use past::{Moment, Past};
 use picket_core::anomaly::Symptom;

@@ -207,7 +207,7 @@ pub(super) struct Route<'a> {
 }
 
 impl Route<'_> {
-    fn covers(&self, other: &Self) -> bool {
+    fn covers(&self, other: &Route<'_>) -> bool {
         let rest = other.path.strip_prefix(self.path.trim_end_matches('/'));
         (self.host.is_empty() || self.host == other.host)
             && if self.is_exact {
@@ -217,7 +217,15 @@ impl Route<'_> {
             }
     }
 
-    fn backend_port(&self, moment: Moment<'_>, namespace: &str) -> Option<u64> {
+    /// Returns the routes among `all` that get this one's requests.
+    pub fn heirs<'r, 'a>(&self, all: &'r [Route<'a>]) -> Vec<&'r Route<'a>> {
+        let rivals = || all.iter().filter(|one| one.covers(self));
+        let weight = |one: &Route<'_>| (!one.host.is_empty(), one.path.len(), one.is_exact);
+        let best = rivals().map(weight).max();
+        rivals().filter(|one| Some(weight(one)) == best).collect()
+    }
+
+    pub fn backend_port(&self, moment: Moment<'_>, namespace: &str) -> Option<u64> {
         let service = moment.get(Kind::Service, namespace, self.service);
         let is_meant = |port: &&Value| port["port"] == *self.port || port["name"] == *self.port;
         array_at(service, "/spec/ports").iter().find(is_meant)?["port"].as_u64()
@@ -305,10 +313,7 @@ pub(super) fn route(case: &Case<'_>) -> Option<Fit> {
     );
     let mut fits = Vec::new();
     for route in old.iter().filter(|route| leads_here(case.before, route)) {
-        let rivals = || new.iter().filter(|one| one.covers(route));
-        let weight = |one: &Route<'_>| (!one.host.is_empty(), one.path.len(), one.is_exact);
-        let best = rivals().map(weight).max();
-        let heirs: Vec<_> = rivals().filter(|one| Some(weight(one)) == best).collect();
+        let heirs = route.heirs(&new);
         let is_broken = |one: &&Route<'_>| one.backend_port(case.after, namespace).is_none();
         let mut added = new
             .iter()

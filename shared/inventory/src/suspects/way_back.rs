@@ -93,9 +93,13 @@ pub(super) fn find<'a>(
         return WayBack::Revert(revert);
     }
     let mut commands = taint_commands(case, old, new);
+    if new["spec"]["unschedulable"] == true && old["spec"]["unschedulable"] != true {
+        let node = quote_for_shell(&change.object.name);
+        commands.push(format!("kubectl uncordon {node}"));
+    }
     let patched = fields
         .iter()
-        .filter(|field| keys(field).nth(1) != Some("taints"));
+        .filter(|field| !matches!(keys(field).nth(1), Some("taints" | "unschedulable")));
     let operations = json_patch(current, patched);
     if !operations.is_empty() {
         let patch = Value::from(operations).to_string();

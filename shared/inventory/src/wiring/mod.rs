@@ -22,6 +22,8 @@ use serde_json::{Value, json};
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
+/// Metrics have shown by then that the old workload gets no more requests.
+const ROUTE_MOVE_MEMORY_MS: i64 = 10 * 60_000;
 /// The kinds from which [`Links`] are computed.
 pub(crate) const KINDS: [Kind; 7] = [
     Kind::Deployment,
@@ -91,6 +93,11 @@ impl Inventory {
                 sets.entry(key).or_default().push((name.as_str(), set));
             }
         }
+        let moves = self.route_moves(self.history.now().plus_ms(-ROUTE_MOVE_MEMORY_MS));
+        let served = moves.iter().filter(|moved| self.is_served_after(moved));
+        let moved_at: BTreeMap<_, _> = served
+            .flat_map(|moved| moved.left.iter().map(|workload| (workload, moved.at)))
+            .collect();
         for (id, readings) in all {
             let workload = subject_of(id);
             let Some(links) = self.links().get(&workload) else {
@@ -114,6 +121,7 @@ impl Inventory {
             let callees = links.callees.iter();
             readings.wiring = Some(Box::new(Wiring {
                 hinted_callees: callees.map(|one| one.to_service_id(&id.cluster)).collect(),
+                route_moved_at: moved_at.get(&workload).copied(),
                 running_since,
                 data: Some(data),
                 static_claims: static_claims.remove(&workload).unwrap_or_default(),
@@ -142,6 +150,18 @@ impl Inventory {
     pub fn hinted_callees(&self, workload: &ProblemSubject) -> &[ProblemSubject] {
         let links = self.links().get(workload);
         links.map_or(&[], |links| links.callees.as_slice())
+    }
+
+    /// Returns true if the variables or arguments of a workload name this Service, which need not
+    /// exist.
+    #[must_use]
+    pub fn is_named_in_settings(&self, namespace: &str, service: &str) -> bool {
+        let key = ServiceKey::new(namespace, service);
+        let mut all = self
+            .controllers()
+            .into_iter()
+            .flat_map(|(_, all)| all.values());
+        all.any(|controller| controller.wiring.services.contains(&key))
     }
 
     /// Returns the Services that a workload names, each as `name.namespace`.

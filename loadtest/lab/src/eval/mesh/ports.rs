@@ -243,6 +243,10 @@ impl ClusterReader for MeshReader {
         Box::pin(self.inner.problems(now)).await
     }
 
+    fn deleted_namespaces(&self, now: Timestamp) -> BTreeSet<String> {
+        self.inner.deleted_namespaces(now)
+    }
+
     fn names(&self) -> Option<Vec<WorkloadNames>> {
         self.inner.names()
     }

@@ -145,6 +145,15 @@ impl Scene {
 const KINDS: [RemediationKind; 2] = [RemediationKind::Harden, RemediationKind::SetRequests];
 
 #[tokio::test]
+async fn the_deletion_of_its_namespace_is_no_harm_of_an_action() {
+    for (is_settled, expected) in [(false, "no_effect"), (true, "none")] {
+        let mut scene = Scene::new(RemediationKind::Harden, None);
+        scene.observer.deleted_namespaces.insert("shop".to_owned());
+        assert_eq!(scene.grade(is_settled).await, expected);
+    }
+}
+
+#[tokio::test]
 async fn later_harm_counts_unless_someone_else_has_changed_what_the_workload_needs() {
     for kind in KINDS {
         for (change, expected) in [
