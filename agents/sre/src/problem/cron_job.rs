@@ -1,4 +1,5 @@
-//! Judges the runs of a CronJob together: whether they fail in a row, never end or never start.
+//! Judges the runs of a CronJob together: whether they fail in a row, pile up, never end or never
+//! start.
 
 use super::pod::PodContext;
 use super::{Impact, Problem, ProblemReason, with_reason};
@@ -21,6 +22,12 @@ const CLOCK_CHANGE_MS: i64 = 60 * 60_000;
 const ENDLESS_RUN_MS_MIN: i64 = 60 * 60_000;
 /// A run is endless only if it takes this many times as long as the longest successful one.
 const ENDLESS_RUN_FACTOR: i64 = 3;
+/// This many runs in a row that should have ended are a pile. One or two may be slow by chance.
+const PILE_RUNS_MIN: usize = 3;
+/// It takes this many if other runs succeed in between, or if nothing shows how long a run takes.
+const UNCLEAR_PILE_RUNS_MIN: usize = 10;
+/// With shorter pauses, a later run may have replaced a pod before a person reads its name.
+const LASTING_RUN_PAUSE_MS_MIN: i64 = 60 * 60_000;
 /// The warnings with which the controller says that it starts no Job.
 const NOT_STARTED_WARNINGS: [&str; 4] = [
     "FailedCreate",
@@ -71,7 +78,9 @@ impl<'a> Runs<'a> {
         let is_tier_one = self.cron_job.is_tier_one;
         let failed_min = if is_tier_one { 1 } else { MISSED_RUNS_MIN };
         let keeps_failing = failed >= failed_min && !self.cron_job.suspended;
-        let late = self.refused_start().or_else(|| self.endless_run());
+        let pile = self.pile(of_run.as_ref());
+        let is_piling_up = pile.is_some();
+        let late = self.refused_start().or(pile).or_else(|| self.endless_run());
         let late = late.or_else(|| self.missing_run());
         // A run that retries ends by itself, but one that is stuck does not.
         let stuck = of_run
@@ -84,11 +93,12 @@ impl<'a> Runs<'a> {
         let mut problem = match of_run {
             Some(mut problem) => {
                 problem.evidence.extend(late.map(|late| late.summary));
+                self.avoid_passing_names(&mut problem);
                 problem
             }
             None => late.or_else(|| keeps_failing.then(|| self.vanished_runs()))?,
         };
-        let is_urgent = keeps_failing || (is_overdue && !self.cron_job.suspended);
+        let is_urgent = keeps_failing || is_piling_up || (is_overdue && !self.cron_job.suspended);
         problem.impact = match (is_urgent, is_tier_one) {
             (false, _) => Impact::AtRisk,
             (true, false) => Impact::Degraded,
@@ -100,6 +110,21 @@ impl<'a> Runs<'a> {
             problem.evidence.push(remark);
         }
         Some(problem)
+    }
+
+    /// Replaces a command about one run, if the next runs will soon delete that.
+    fn avoid_passing_names(&self, of_run: &mut Problem) {
+        let is_frequent = self
+            .pause_ms()
+            .is_some_and(|ms| ms < LASTING_RUN_PAUSE_MS_MIN);
+        let is_replaced = of_run.reason == ProblemReason::JobFailed || self.cron_job.replaces_runs;
+        if is_frequent && is_replaced && !self.jobs.is_empty() {
+            let namespace = &self.workload.namespace;
+            of_run.edit_advice(|next| {
+                next.step.push_str(". To find its newest run");
+                next.command = Some(format!("kubectl -n {namespace} get jobs,pods"));
+            });
+        }
     }
 
     fn all_jobs(&self) -> BTreeMap<&'a str, &'a Job> {
@@ -199,16 +224,67 @@ impl<'a> Runs<'a> {
         Some(self.problem(reason, summary, "See its events", event.first_at))
     }
 
+    fn unfinished_jobs(&self) -> impl Iterator<Item = (&'a str, &'a Job)> + use<'a> {
+        let jobs = self.jobs.iter().copied();
+        jobs.filter(|(_, job)| job.is_unfinished() && !job.suspended)
+    }
+
+    /// Returns how long the longest of the successful Jobs that still exist has taken.
+    fn usual_run_ms(&self) -> Option<i64> {
+        let jobs = self.jobs.iter();
+        jobs.filter_map(|(_, job)| Some(job.completed?.since_ms(job.created)))
+            .max()
+    }
+
+    /// Returns the problem of runs that start and do not end. Long runs that overlap are no pile,
+    /// because as many end as start.
+    fn pile(&self, of_run: Option<&Problem>) -> Option<Problem> {
+        let age_ms = |job: &Job| self.context.now.since_ms(job.created);
+        let usual_ms = self.usual_run_ms();
+        let limit_ms = ENDLESS_RUN_FACTOR * usual_ms.unwrap_or(0);
+        let mut late: Vec<_> = self.unfinished_jobs().collect();
+        late.retain(|(_, job)| age_ms(job) >= limit_ms);
+        late.sort_by_key(|(_, job)| job.created);
+        let is_before_success = |(_, job): &(&str, &Job)| Some(job.created) <= self.success;
+        let in_a_row = &late[late.partition_point(is_before_success)..];
+        let (piled, runs_min) = match usual_ms {
+            Some(_) if late.len() >= UNCLEAR_PILE_RUNS_MIN => (&late[..], UNCLEAR_PILE_RUNS_MIN),
+            Some(_) => (in_a_row, PILE_RUNS_MIN),
+            None => (in_a_row, UNCLEAR_PILE_RUNS_MIN),
+        };
+        let (name, oldest) = piled.first().filter(|_| !self.cron_job.suspended)?;
+        // No wait ends a run that a sidecar keeps.
+        let cannot_end = of_run.is_some_and(|run| run.reason == ProblemReason::JobNotFinishing);
+        let is_pile = (piled.len() >= runs_min && age_ms(oldest) >= OVERDUE_MS_MIN)
+            || (cannot_end && in_a_row.len() >= PILE_RUNS_MIN);
+        let summary = format!(
+            "Its runs pile up: {} Jobs have not ended, and the oldest is {name}",
+            piled.len()
+        );
+        let next_step = Advice::new(
+            "Set activeDeadlineSeconds or concurrencyPolicy Forbid. To see what the runs wait for",
+            format!(
+                "kubectl -n {} describe pods {name}",
+                self.workload.namespace
+            ),
+        );
+        let (workload, reason) = (self.workload.clone(), ProblemReason::JobNotFinishing);
+        is_pile.then(|| {
+            Problem::new(
+                workload,
+                reason,
+                Impact::AtRisk,
+                summary,
+                next_step,
+                oldest.created,
+            )
+        })
+    }
+
     fn endless_run(&self) -> Option<Problem> {
         let pause_ms = self.pause_ms().filter(|_| !self.cron_job.replaces_runs)?;
-        let (name, job) = self
-            .jobs
-            .iter()
-            .filter(|(_, job)| job.is_unfinished() && !job.suspended)
-            .min_by_key(|(_, job)| job.created)?;
-        let jobs = self.jobs.iter();
-        let usual_ms = jobs.filter_map(|(_, job)| Some(job.completed?.since_ms(job.created)));
-        let limit_ms = (ENDLESS_RUN_FACTOR * usual_ms.max().unwrap_or(0))
+        let (name, job) = self.unfinished_jobs().min_by_key(|(_, job)| job.created)?;
+        let limit_ms = (ENDLESS_RUN_FACTOR * self.usual_run_ms().unwrap_or(0))
             .max(pause_ms + self.overdue_ms())
             .max(ENDLESS_RUN_MS_MIN);
         let age_ms = self.context.now.since_ms(job.created);

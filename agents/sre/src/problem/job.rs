@@ -125,9 +125,20 @@ fn failure(
         .filter_map(|pod| finished_pod_problem(pod, context))
         .max_by_key(|finding| finding.since);
     let namespace = &workload.namespace;
-    let (why, next_step) = match &last {
-        Some(last) => (last.what.as_str(), last.next_step(namespace)),
-        None => (job.given_up.message.as_str(), describe_job(namespace, name)),
+    let why = last
+        .as_ref()
+        .map_or(job.given_up.message.as_str(), |last| &last.what);
+    // Picket remembers the failed runs that Kubernetes has deleted.
+    let key = |name: &str| (namespace.clone(), name.to_owned());
+    let next_step = match &last {
+        Some(last) if context.inventory.pods.contains_key(&key(&last.pod.name)) => {
+            last.next_step(namespace)
+        }
+        _ if context.inventory.jobs.contains_key(&key(name)) => describe_job(namespace, name),
+        _ => Advice::new(
+            "Keep its failed Jobs (failedJobsHistoryLimit, ttlSecondsAfterFinished) to read their logs",
+            format!("kubectl describe {}", workload.kubectl_arguments()),
+        ),
     };
     let summary = with_reason(format!("Job {name} {state}"), why);
     let reason = ProblemReason::JobFailed;

@@ -8,7 +8,7 @@ use super::startup;
 use super::startup::StartingPods;
 use super::warnings::WarningEvents;
 use super::{Impact, Problem, ProblemReason, job, node, pluralise, volume, workload};
-use super::{budget, finalizer, port, route, selector, webhook};
+use super::{budget, drain, finalizer, port, route, selector, webhook};
 use crate::checks::suspected_settings;
 use picket_core::time::Timestamp;
 use picket_inventory::Inventory;
@@ -26,6 +26,9 @@ pub fn find_all_problems(inventory: &Inventory, now: Timestamp) -> Vec<Problem> 
     let mut of_workloads: BTreeMap<ProblemSubject, Problem> = BTreeMap::new();
     let relations = Relations::new(inventory, now);
     for (subject, group) in &relations.workloads {
+        if relations.deleted_namespaces.contains(&subject.namespace) {
+            continue;
+        }
         let runs_to_its_end = [Kind::Job, Kind::CronJob]
             .iter()
             .any(|kind| kind.as_str() == subject.kind);
@@ -88,7 +91,12 @@ pub fn find_all_problems(inventory: &Inventory, now: Timestamp) -> Vec<Problem> 
         );
     }
     name_awaited_workloads(inventory, &mut of_workloads);
-    let mut problems: Vec<Problem> = node::find_node_problems(inventory, now)
+    let mut of_nodes: Vec<Problem> = node::find_node_problems(inventory, now).collect();
+    if let Some(drain) = drain::blame_drain(&relations, &mut of_workloads) {
+        add_drain(drain, &mut of_nodes);
+    }
+    let mut problems: Vec<Problem> = of_nodes
+        .into_iter()
         .map(|node| merge_affected_workloads(node, &mut of_workloads))
         .collect();
     problems.extend(
@@ -127,9 +135,9 @@ fn name_awaited_workloads(inventory: &Inventory, problems: &mut BTreeMap<Problem
         let name = format!("{} {}", awaited.kind, awaited.name);
         let fact = format!("Its settings name {name}, which is down ({reason})");
         problem.evidence.insert(0, fact);
-        let next = problem.facts.next.get_or_insert_default();
-        next.step = format!("Repair {name} first. To see whether it waits for that");
-        problem.next_step = next.to_string();
+        problem.edit_advice(|next| {
+            next.step = format!("Repair {name} first. To see whether it waits for that");
+        });
     }
 }
 
@@ -166,12 +174,28 @@ fn attach_symptom(symptom: IndirectSymptom, problems: &mut BTreeMap<ProblemSubje
     }
 }
 
+/// A node has one problem. If it is not ready, that comes first, because no uncordon helps then.
+fn add_drain(mut drain: Problem, of_nodes: &mut Vec<Problem>) {
+    match of_nodes
+        .iter_mut()
+        .find(|known| known.workload == drain.workload)
+    {
+        Some(known) => {
+            if drain.reason < known.reason {
+                std::mem::swap(known, &mut drain);
+            }
+            known.evidence.push(drain.summary);
+        }
+        None => of_nodes.push(drain),
+    }
+}
+
 /// Merges the workloads that only fail because of a node into the problem of that node.
 fn merge_affected_workloads(
     mut node: Problem,
     problems: &mut BTreeMap<ProblemSubject, Problem>,
 ) -> Problem {
-    if node.reason != ProblemReason::NodeNotReady {
+    if node.reason == ProblemReason::NodePressure {
         return node;
     }
     let comes_from_it = |problem: &Problem| problem.node.as_ref() == Some(&node.workload.name);
@@ -185,6 +209,10 @@ fn merge_affected_workloads(
         .chain([node.impact])
         .min()
         .unwrap_or(node.impact);
+    // The pods of a failed node are replaced elsewhere. Those of a drain have found no place.
+    let drained = affected.iter();
+    let drained = drained.filter(|problem| problem.reason == ProblemReason::FailedScheduling);
+    node.affected = drained.map(|problem| problem.workload.clone()).collect();
     let named: Vec<_> = affected
         .iter()
         .take(LISTED_WORKLOADS_MAX)

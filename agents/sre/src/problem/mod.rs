@@ -4,6 +4,7 @@ mod budget;
 mod change;
 mod container;
 mod cron_job;
+mod drain;
 mod finalizer;
 mod gateway;
 mod job;

@@ -7,8 +7,8 @@ use super::warnings::WarningEvents;
 use super::{ContainerLog, ProblemReason, with_reason};
 use picket_core::cluster_problem::{Advice, PodFacts};
 use picket_core::time::Timestamp;
-use picket_inventory::Inventory;
 use picket_inventory::record::{Container, ContainerState, Event, Pod};
+use picket_inventory::{Inventory, Kind};
 
 /// Pod failures older than this are not reported.
 pub const FAILURE_AGE_MAX_MS: i64 = 60 * 60_000;
@@ -89,14 +89,19 @@ impl<'a> PodProblem<'a> {
             .map_or(String::new(), |container| format!(" -c {}", container.name));
         let logs = format!("kubectl -n {namespace} logs {pod}{container}");
         match self.reason {
-            ProblemReason::OutOfMemory => Advice::new(
-                "Raise the memory limit, or look for a leak",
-                format!("kubectl -n {namespace} top pod {pod} --containers"),
-            ),
-            ProblemReason::CrashLoop if self.log(namespace).is_some_and(|log| log.previous) => {
-                Advice::new("Check its logs", format!("{logs} --previous"))
+            // `kubectl top` needs a metrics server and a container that runs.
+            ProblemReason::OutOfMemory => {
+                Advice::new("Raise the memory limit, or look for a leak", describe)
             }
-            ProblemReason::CrashLoop => Advice::new("Check its logs", logs),
+            ProblemReason::CrashLoop if let Some(container) = self.container => {
+                match container.latest_end() {
+                    None => Advice::new("See its events", describe),
+                    Some(_) if container.restarts > 0 && container.has_restarted_since_end() => {
+                        Advice::new("Check its logs", format!("{logs} --previous"))
+                    }
+                    Some(_) => Advice::new("Check its logs", logs),
+                }
+            }
             ProblemReason::Initializing => Advice::new("See what it waits for", logs),
             ProblemReason::Unhealthy => {
                 Advice::new("Check the probe's response and the logs", logs)
@@ -108,13 +113,6 @@ impl<'a> PodProblem<'a> {
             ProblemReason::CannotStart => {
                 Advice::new("Check the pod's command, ConfigMaps and Secrets", describe)
             }
-            ProblemReason::UnboundVolume => Advice::new(
-                "See why the claim is not bound",
-                format!(
-                    "kubectl -n {namespace} describe pvc {}",
-                    self.pod.claims.join(" ")
-                ),
-            ),
             ProblemReason::Evicted => Advice::new(
                 "Check its node for resource pressure",
                 format!("kubectl describe node {}", self.pod.node),
@@ -209,8 +207,11 @@ pub fn finished_pod_problem<'a>(pod: &'a Pod, context: &PodContext<'_>) -> Optio
         let evicted = found(ProblemReason::Evicted, "evicted".into());
         // The kubelet gives the same reason for the pod's own limits as for those of the node.
         let is_own_limit = pod.message.contains("limit") && !pod.message.contains("The node ");
+        let (inventory, node) = (context.inventory, (String::new(), pod.node.clone()));
         return Some(if is_own_limit {
             evicted.with_advice("Raise the pod's own storage limit, or make it write less")
+        } else if inventory.has_read(Kind::Node) && !inventory.nodes.contains_key(&node) {
+            evicted.with_advice("Its node is gone. See what that was short of")
         } else {
             evicted
         });

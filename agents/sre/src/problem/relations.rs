@@ -10,9 +10,10 @@ use picket_core::cluster_problem::Advice;
 use picket_core::time::Timestamp;
 use picket_inventory::fields::timestamp_at;
 use picket_inventory::record::Pod;
+use picket_inventory::suspects::RouteMove;
 use picket_inventory::{ClusterObjects, Inventory, Kind, Object, ProblemSubject, WorkloadObjects};
 use serde_json::{Value, json};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// A release changes related objects one after the other, within this time.
 pub const RELEASE_GRACE_MS: i64 = 10_000;
@@ -30,6 +31,9 @@ pub struct Relations<'a> {
     pub workloads: BTreeMap<ProblemSubject, WorkloadObjects<'a>>,
     /// By the namespace and name of each Service that has pods, ready or not.
     pub backends: BTreeMap<(&'a str, &'a str), Backends<'a>>,
+    pub deleted_namespaces: BTreeSet<String>,
+    /// Only the recent ones.
+    pub route_moves: Vec<RouteMove>,
     pub now: Timestamp,
 }
 
@@ -99,6 +103,8 @@ impl<'a> Relations<'a> {
             objects: inventory.history.objects(),
             workloads: inventory.objects_by_workload(),
             backends,
+            deleted_namespaces: inventory.history.deleted_namespaces(now),
+            route_moves: inventory.route_moves(now.plus_ms(-OUTAGE_MS_MAX)),
             now,
         }
     }

@@ -2,11 +2,12 @@
 //! again or is deleted.
 
 use super::gateway::{GatewayFaults, is_lasting};
-use super::relations::{Fault, Relations};
+use super::relations::{Fault, RELEASE_GRACE_MS, Relations};
 use super::service::IndirectSymptom;
 use super::{Impact, ProblemReason};
 use picket_core::time::Timestamp;
 use picket_inventory::fields::{array_at, str_at};
+use picket_inventory::suspects::RouteMove;
 use picket_inventory::{Kind, Object, ProblemSubject};
 use serde_json::Value;
 use std::collections::BTreeSet;
@@ -69,7 +70,8 @@ impl Backend<'_> {
         service.map(|service| &service.fields)
     }
 
-    /// Returns the workloads that get its requests. Without a selector, the route stands for them.
+    /// Returns the workloads that get its requests. The route stands for them if there is no
+    /// selector, or if their namespace was deleted.
     fn workloads(
         &self,
         relations: &Relations<'_>,
@@ -79,7 +81,10 @@ impl Backend<'_> {
         let spec = &service["spec"];
         if !self.is_port_of(service) {
             Vec::new()
-        } else if spec["type"] == "ExternalName" || spec["selector"].is_null() {
+        } else if spec["type"] == "ExternalName"
+            || spec["selector"].is_null()
+            || relations.deleted_namespaces.contains(self.namespace)
+        {
             vec![route.subject()]
         } else {
             relations
@@ -141,8 +146,7 @@ pub fn find_broken_routes(relations: &Relations<'_>) -> Vec<IndirectSymptom> {
     let routes = [Kind::Ingress, Kind::HttpRoute].into_iter();
     let routes = routes.flat_map(|kind| relations.objects.of_kind(kind));
     let is_in_use = |route: &&Object| {
-        let space = relations.objects.get(Kind::Namespace, "", &route.namespace);
-        !route.has_ended() && !space.is_some_and(Object::has_ended)
+        !route.has_ended() && !relations.deleted_namespaces.contains(&route.namespace)
     };
     let (mut found, mut gateways) = (Vec::new(), GatewayFaults::default());
     for route in routes.filter(is_in_use) {
@@ -163,6 +167,9 @@ pub fn find_broken_routes(relations: &Relations<'_>) -> Vec<IndirectSymptom> {
         if missing.is_empty() {
             symptoms.extend(unresolved_reference(relations, route, &backends));
         }
+        let moves = relations.route_moves.iter();
+        let moves = moves.filter(|moved| moved.route == route.subject());
+        symptoms.extend(moves.filter_map(|moved| move_to_unready_service(relations, moved)));
         symptoms.extend(missing_class(relations, route));
         symptoms.extend(gateways.check(relations, route));
         let impact = |symptom: &IndirectSymptom| symptom.alone.as_ref().map(|own| own.impact);
@@ -224,6 +231,51 @@ fn missing_backend(
         Some((at, workloads)) => outage_of_all(relations, fault, at, workloads),
         None => relations.risk(fault),
     }
+}
+
+/// Reports a route that has left ready pods for Services that have had none since.
+fn move_to_unready_service(
+    relations: &Relations<'_>,
+    moved: &RouteMove,
+) -> Option<IndirectSymptom> {
+    let (inventory, namespace) = (relations.inventory, moved.route.namespace.as_str());
+    let is_unready = |name: &String| {
+        let service = inventory
+            .services
+            .get(&(namespace.to_owned(), name.clone()));
+        let behind = relations.backends.get(&(namespace, name.as_str()));
+        let mut pods = behind.into_iter().flat_map(|all| all.values().flatten());
+        // Pods that failed later are a problem of their own workload.
+        service.is_some_and(|service| !service.selector.is_empty())
+            && pods.all(|pod| {
+                let unready_since = pod.ready.since.unwrap_or(pod.created);
+                !pod.is_ready() && unready_since.since_ms(moved.at) <= RELEASE_GRACE_MS
+            })
+    };
+    let is_known = inventory.has_read(Kind::EndpointSlice) && inventory.has_read(Kind::Pod);
+    if !is_known || inventory.is_served_after(moved) || !moved.to.iter().all(is_unready) {
+        return None;
+    }
+    let what = format!(
+        "{} {} was moved from Service {} to Service {}, which has no ready pod",
+        moved.route.kind,
+        moved.route.name,
+        moved.from,
+        moved.to.first()?
+    );
+    let advice = "Move it back until the new pods are ready";
+    let fault = Fault::new(
+        moved.route.clone(),
+        ProblemReason::MissingBackend,
+        what,
+        advice,
+    );
+    let still_serves = |workload: &&ProblemSubject| {
+        let group = relations.workloads.get(*workload);
+        group.is_some_and(|group| group.ready_pod_count() > 0)
+    };
+    let left = moved.left.iter().filter(still_serves).cloned();
+    outage_of_all(relations, fault, moved.at, left)
 }
 
 /// Reports a reference that only the controller can judge, such as one without a ReferenceGrant.

@@ -2,6 +2,7 @@
 
 use super::pod::{PodContext, PodProblem};
 use super::{ProblemReason, with_reason};
+use picket_core::cluster_problem::Advice;
 use picket_inventory::Kind;
 use picket_inventory::record::{NODE_IS_COMING_REASONS, Pod};
 
@@ -67,12 +68,17 @@ const ADVICE_BY_OBSTACLE: [(&str, &str); 20] = [
     ("unschedulable", "Uncordon a node"),
 ];
 
+/// Returns why the scheduler finds no node. The later sentences of its message say why preemption
+/// and other last resorts do not help.
+pub fn obstacles_of(pod: &Pod) -> &str {
+    let mut sentences = pod.scheduled.message.split_inclusive(". ");
+    sentences.next().unwrap_or_default()
+}
+
 pub fn scheduling_problem<'a>(pod: &'a Pod, context: &PodContext<'_>) -> Option<PodProblem<'a>> {
     let since = pod.scheduled.since.unwrap_or(pod.created);
     let found = |reason, what| PodProblem::new(pod, reason, what, since);
-    // The later sentences say why preemption and other last resorts do not help.
-    let message = &pod.scheduled.message;
-    let obstacles = message.split_inclusive(". ").next().unwrap_or_default();
+    let (message, obstacles) = (&pod.scheduled.message, obstacles_of(pod));
     let (grace_ms, finding) = if !pod.gates.is_empty() {
         let what = format!(
             "held back by the scheduling gate {}",
@@ -91,8 +97,13 @@ pub fn scheduling_problem<'a>(pod: &'a Pod, context: &PodContext<'_>) -> Option<
         let finding = found(ProblemReason::FailedScheduling, what)
             .with_advice("Check the pod's schedulerName, and that this scheduler works");
         (OTHER_CONTROLLER_GRACE_MS, finding)
-    } else if let Some((grace_ms, what)) = describe_unbound_claim(pod, obstacles, context) {
-        (grace_ms, found(ProblemReason::UnboundVolume, what))
+    } else if let Some((grace_ms, what, claim)) = describe_unbound_claim(pod, obstacles, context) {
+        let command = format!("kubectl -n {} describe pvc {claim}", context.namespace);
+        let step = Advice::new("See why the claim is not bound", command);
+        (
+            grace_ms,
+            found(ProblemReason::UnboundVolume, what).with_step(step),
+        )
     } else {
         let what = if obstacles.contains("free ports") && !pod.host_ports.is_empty() {
             let ports: Vec<_> = pod.host_ports.iter().map(u32::to_string).collect();
@@ -130,12 +141,12 @@ fn names(obstacles: &str, obstacle: &str) -> bool {
     unquoted.any(|text| text.contains(obstacle))
 }
 
-/// Describes the claim that keeps the pod from a node, with its grace period.
-fn describe_unbound_claim(
-    pod: &Pod,
+/// Describes the claim that keeps the pod from a node, with its grace period and its name.
+fn describe_unbound_claim<'a>(
+    pod: &'a Pod,
     obstacles: &str,
     context: &PodContext<'_>,
-) -> Option<(i64, String)> {
+) -> Option<(i64, String, &'a String)> {
     let unbound = pod.claims.iter().filter_map(|name| {
         let key = (context.namespace.to_owned(), name.clone());
         let claim = context.inventory.claims.get(&key)?;
@@ -145,10 +156,17 @@ fn describe_unbound_claim(
         let kind = Kind::PersistentVolumeClaim.as_str();
         let what = format!("{kind} {name} has no volume");
         match context.warnings.newest_about(kind, &key, &[]) {
-            Some(event) => Some((SCHEDULING_GRACE_MS, with_reason(what, &event.message))),
+            Some(event) => Some((SCHEDULING_GRACE_MS, with_reason(what, &event.message), name)),
             // Many claims are bound only after their pod has a node.
-            None => (names(obstacles, "unbound") || obstacles.contains("persistent volumes"))
-                .then(|| (OTHER_CONTROLLER_GRACE_MS, with_reason(what, obstacles))),
+            None => (names(obstacles, "unbound") || obstacles.contains("persistent volumes")).then(
+                || {
+                    (
+                        OTHER_CONTROLLER_GRACE_MS,
+                        with_reason(what, obstacles),
+                        name,
+                    )
+                },
+            ),
         }
     });
     unbound.min()

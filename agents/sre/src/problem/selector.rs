@@ -60,8 +60,7 @@ pub fn find_deleted_services(relations: &Relations<'_>) -> Vec<IndirectSymptom> 
     let symptom = |key: (String, String)| {
         let service = ProblemSubject::new(Kind::Service.as_str(), &key);
         let (namespace, name) = (&key.0, &key.1);
-        let space = relations.objects.get(Kind::Namespace, "", namespace);
-        if space.is_some_and(Object::has_ended) {
+        if relations.deleted_namespaces.contains(namespace) {
             return None;
         }
         // If the workload ran without the Service a short time ago, the deletion only takes the
@@ -79,6 +78,7 @@ pub fn find_deleted_services(relations: &Relations<'_>) -> Vec<IndirectSymptom> 
             relations.object(workload).is_some_and(|own| {
                 !own.has_ended()
                     && !ran_without(own)
+                    && !is_retired(relations, workload, name)
                     && !others.any(|other| selects_template(&other.fields, &own.fields))
             })
         };
@@ -94,6 +94,16 @@ pub fn find_deleted_services(relations: &Relations<'_>) -> Vec<IndirectSymptom> 
         relations.outage(fault, lost, Impact::Down)
     };
     deleted.into_iter().filter_map(symptom).collect()
+}
+
+/// Returns true if the routes to a workload's Service have moved to one that serves, and no other
+/// workload's settings name it.
+fn is_retired(relations: &Relations<'_>, workload: &ProblemSubject, service: &str) -> bool {
+    let inventory = relations.inventory;
+    let has_moved = relations.route_moves.iter().any(|moved| {
+        moved.from == service && moved.left.contains(workload) && inventory.is_served_after(moved)
+    });
+    has_moved && !inventory.is_named_in_settings(&workload.namespace, service)
 }
 
 /// Returns the Services that select the pods of two workloads which are not versions of one

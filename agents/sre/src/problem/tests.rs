@@ -5,6 +5,8 @@ mod causes;
 mod cluster;
 mod config;
 mod cron_jobs;
+mod deleted_namespaces;
+mod drains;
 mod gateways;
 mod jobs;
 mod listing;

@@ -154,38 +154,9 @@ fn controller_problem(
         let of = format!("{missing} of {} pods", controller.desired);
         if let Some((why, since)) = pod_creation_failure(workload, controller, inventory, warnings)
         {
-            // The message names the quota that refused the pod, or another cause.
-            let full = inventory.quotas.iter().find(|((namespace, name), quota)| {
-                *namespace == workload.namespace
-                    && (why.contains(&format!("exceeded quota: {name},"))
-                        || (!why.contains(": ") && !quota.used_up.is_empty()))
-            });
-            return match full {
-                Some(((_, quota), _)) => {
-                    let next = Advice::new(
-                        "Raise the quota or scale something down",
-                        format!(
-                            "kubectl -n {} describe resourcequota {quota}",
-                            workload.namespace
-                        ),
-                    );
-                    found(
-                        ProblemReason::QuotaExceeded,
-                        with_reason(
-                            format!("{of} cannot be created: ResourceQuota {quota} is used up"),
-                            &why,
-                        ),
-                        next,
-                        since,
-                    )
-                }
-                None => found(
-                    ProblemReason::FailedCreate,
-                    with_reason(format!("{of} cannot be created"), &why),
-                    Advice::new("See why they are rejected", describe),
-                    since,
-                ),
-            };
+            let (reason, what, next) = explain_rejection(&workload.namespace, &why, inventory);
+            let summary = with_reason(format!("{of} cannot be created{what}"), &why);
+            return found(reason, summary, next, since);
         }
         // The strategy `Recreate` waits until the old pods are gone.
         let is_waiting = group.pods.iter().any(|pod| pod.deletion_deadline.is_some());
@@ -230,6 +201,43 @@ fn controller_problem(
         next,
         since.unwrap_or(now),
     )
+}
+
+/// Returns the reason for rejected pods, what the summary adds to their number, and the next step.
+/// `why` is the API server's message.
+fn explain_rejection(
+    namespace: &str,
+    why: &str,
+    inventory: &Inventory,
+) -> (ProblemReason, String, Advice) {
+    let quotas = inventory.quotas.iter();
+    for ((_, name), quota) in quotas.filter(|(key, _)| key.0 == namespace) {
+        let describe = format!("kubectl -n {namespace} describe resourcequota {name}");
+        if why.contains(&format!("failed quota: {name}: must specify")) {
+            let what = format!(": they lack requests or limits that ResourceQuota {name} demands");
+            let step = "Set them in the pod template, or give them defaults with a LimitRange";
+            return (
+                ProblemReason::FailedCreate,
+                what,
+                Advice::new(step, describe),
+            );
+        }
+        if why.contains(&format!("exceeded quota: {name},"))
+            || (!why.contains(": ") && !quota.used_up.is_empty())
+        {
+            let what = format!(": ResourceQuota {name} is used up");
+            let step = "Raise the quota or scale something down";
+            return (
+                ProblemReason::QuotaExceeded,
+                what,
+                Advice::new(step, describe),
+            );
+        }
+    }
+    // The events of a Deployment's pods are those of its ReplicaSet.
+    let events = format!("kubectl -n {namespace} get events --field-selector reason=FailedCreate");
+    let next = Advice::new("See why they are rejected", events);
+    (ProblemReason::FailedCreate, String::new(), next)
 }
 
 fn pod_creation_failure(

@@ -100,6 +100,38 @@ fn names_the_probe_or_hook_that_kills_a_container() {
 }
 
 #[test]
+fn the_command_reads_only_a_log_that_exists() {
+    let in_state = |state: &Value| new_pod("web", 60, state);
+    let backing_off = in_state(&waiting("CrashLoopBackOff", ""));
+    let killed = terminated_state(137, "OOMKilled", 5);
+    let no_secret = waiting("CreateContainerConfigError", "secret \"auth\" not found");
+    for (pod, command) in [
+        (
+            restarted(backing_off.clone(), 2, ended(1, 9, 8)),
+            "logs web -c app --previous",
+        ),
+        (
+            restarted(backing_off.clone(), 0, ended(1, 9, 8)),
+            "logs web -c app",
+        ),
+        (in_state(&ended(1, 9, 8)), "logs web -c app"),
+        (
+            restarted(backing_off.clone(), 2, killed),
+            "describe pod web",
+        ),
+        (backing_off, "describe pod web"),
+        (in_state(&no_secret), "describe pod web"),
+        (
+            in_state(&waiting("ErrImagePull", "not found")),
+            "describe pod web",
+        ),
+    ] {
+        let step = problem_of(&pod, &[]).unwrap().next_step;
+        assert!(step.ends_with(command), "{step}");
+    }
+}
+
+#[test]
 fn names_the_step_at_which_a_start_is_stuck() {
     let mut pod = new_pod("web", 200, &waiting("PodInitializing", ""));
     pod["status"]["initContainerStatuses"] = json!([{"name": "migrate", "state": running(190)}]);
@@ -230,7 +262,7 @@ fn failed_pod_is_judged_by_its_reason() {
     assert_says(found, "Evicted", "EmptyDir", "own storage limit");
     let node = "The node was low on resource: memory.";
     let found = problem("Evicted", node, "DisruptionTarget");
-    assert_says(found, "Evicted", "low on", "describe node");
+    assert_says(found, "Evicted", "low on", "Its node is gone");
     let rejected = problem("OutOfcpu", "", "PodScheduled");
     assert_says(
         rejected,

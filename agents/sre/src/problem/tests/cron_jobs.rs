@@ -34,7 +34,10 @@ impl TestCluster {
             ),
             _ => (json!({"active": 1}), "Running", running(age_s)),
         };
-        let of_pod = json!({"phase": phase, "containerStatuses": [{"name": "app", "ready": end == "run", "state": state}]});
+        let mut of_pod = json!({"phase": phase, "containerStatuses": [{"name": "app", "ready": end == "run", "state": state}]});
+        if end == "run" {
+            of_pod["conditions"] = json!([{"type": "Ready", "status": "True"}]);
+        }
         self.put(Kind::Pod, &owned(&name, ("Job", &name), age_s, of_pod));
         self.put(
             Kind::Job,
@@ -168,6 +171,86 @@ fn a_run_is_overdue_if_it_does_not_start() {
             cluster.add_run("sync", age_s, "stuck");
         }
         assert_eq!(cluster.impact(), impact, "{success_s} {stuck_s:?}");
+    }
+}
+
+#[test]
+fn runs_that_pile_up_are_urgent_and_those_that_overlap_steadily_are_not() {
+    // One run starts each minute. The last success is given by its start and its end.
+    for (unfinished, success_s, keeps_job, is_pile) in [
+        (4, Some((300, 290)), true, false),
+        (6, Some((420, 410)), true, true),
+        (12, Some((780, 30)), true, false),
+        (12, Some((780, 30)), false, false),
+        (12, Some((780, 770)), false, true),
+        (12, Some((20, 15)), true, true),
+        (8, None, false, false),
+        (12, None, false, true),
+    ] {
+        let mut cron_job = hourly("sync");
+        cron_job["spec"]["schedule"] = json!("* * * * *");
+        cron_job["metadata"]["creationTimestamp"] =
+            json!(ago(success_s.map_or(60 * unfinished, |_| HOUR_S)));
+        cron_job["status"] = json!({"lastSuccessfulTime": success_s.map(|(_, end)| ago(end))});
+        let mut cluster = after(&cron_job, &[], true);
+        if let Some((start, end)) = success_s.filter(|_| keeps_job) {
+            let status = json!({"conditions": [{"type": "Complete", "status": "True", "lastTransitionTime": ago(end)}]});
+            cluster.put(
+                Kind::Job,
+                &owned("sync-done", ("CronJob", "sync"), start, status),
+            );
+        }
+        for run in 0..unfinished {
+            cluster.add_run("sync", 30 + 60 * run, "run");
+        }
+        let expected = if is_pile {
+            "sync JobNotFinishing Degraded"
+        } else {
+            ""
+        };
+        assert_eq!(
+            cluster.headlines(),
+            expected,
+            "{unfinished} {success_s:?} {keeps_job}"
+        );
+    }
+}
+
+#[test]
+fn three_runs_that_a_sidecar_keeps_are_a_pile() {
+    let mut cron_job = hourly("sync");
+    cron_job["spec"]["schedule"] = json!("* * * * *");
+    cron_job["metadata"]["creationTimestamp"] = json!(ago(160));
+    let mut cluster = after(&cron_job, &[], true);
+    for (age_s, impact) in [
+        (150, Impact::AtRisk),
+        (90, Impact::AtRisk),
+        (30, Impact::Degraded),
+    ] {
+        cluster.add_run("sync", age_s, "run");
+        let done = json!({"name": "app", "state": terminated_state(0, "Completed", age_s - 5)});
+        let sidecar = json!({"name": "proxy", "state": running(age_s)});
+        let status = json!({"phase": "Running", "containerStatuses": [done, sidecar]});
+        let name = format!("sync-{age_s}");
+        cluster.put(Kind::Pod, &owned(&name, ("Job", &name), age_s, status));
+        assert_eq!(cluster.impact(), Some(impact), "{age_s}");
+    }
+}
+
+#[test]
+fn the_command_names_no_run_that_is_gone_or_will_be_soon() {
+    for (schedule, keeps_jobs, command) in [
+        ("0 * * * *", true, "logs sync-120 -c app"),
+        ("0 * * * *", false, "describe -n shop cronjob/sync"),
+        ("*/5 * * * *", true, "get jobs,pods"),
+    ] {
+        let mut cron_job = hourly("sync");
+        cron_job["spec"]["schedule"] = json!(schedule);
+        let step = after(&cron_job, &["fail"], keeps_jobs)
+            .problems()
+            .remove(0)
+            .next_step;
+        assert!(step.ends_with(command), "{step}");
     }
 }
 

@@ -57,6 +57,28 @@ fn reports_exhausted_quota() {
 }
 
 #[test]
+fn pods_without_a_request_do_not_exceed_the_quota() {
+    let mut cluster = TestCluster::new();
+    cluster.0.history.set_time(NOW.plus_ms(-120_000));
+    let mut quota = object("team", json!({"hard": {"requests.cpu": "4"}}));
+    quota["metadata"]["creationTimestamp"] = json!(ago(120));
+    cluster.put(Kind::ResourceQuota, &quota);
+    let message =
+        "pods \"cart-1\" is forbidden: failed quota: team: must specify requests.cpu for: app";
+    let mut cart = object("cart", json!({"replicas": 2}));
+    cart["status"] = json!({"conditions": [{"type": "ReplicaFailure", "status": "True", "message": message, "lastTransitionTime": ago(100)}]});
+    cluster.put(Kind::Deployment, &cart);
+    let problem = cluster.problems().remove(0);
+    let lack = "they lack requests or limits that ResourceQuota team demands";
+    assert!(problem.summary.contains(lack), "{problem:?}");
+    let why = &problem.suspects(&cluster.0, &"east".into())[0].why;
+    assert!(
+        why.ends_with("it demands a value for requests.cpu, and they have none"),
+        "{why}"
+    );
+}
+
+#[test]
 fn unbound_volume_claim_explains_pending_pod() {
     let mut cluster = TestCluster::new();
     let pending = json!({"phase": "Pending", "conditions": [{"type": "PodScheduled", "status": "False", "message": "unbound claims", "lastTransitionTime": ago(60)}]});

@@ -1,6 +1,8 @@
 //! Broken relations between objects, and the ordinary setups that look like them.
 
 use super::cluster::*;
+use picket_core::ids::ServiceId;
+use picket_core::ports::Readings;
 use picket_inventory::{History, Kind, ProblemTracker};
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
@@ -266,6 +268,58 @@ fn a_broken_route_stays_down_and_a_moved_one_is_well() {
     cluster.put(Kind::Service, &green);
     cluster.put(Kind::Ingress, &ingress("green"));
     assert_eq!(cluster.headlines(), "");
+}
+
+#[test]
+fn a_route_may_move_only_to_ready_pods() {
+    fn delete_old(cluster: &mut TestCluster) {
+        cluster.remove(Kind::Service, "api");
+    }
+    let cases: [(bool, Edit, &str); 4] = [
+        (true, |_| {}, ""),
+        (true, delete_old, ""),
+        (
+            true,
+            |c| {
+                delete_old(c);
+                let env = json!([{"name": "API_URL", "value": "http://api"}]);
+                let template = json!({"spec": {"containers": [{"name": "app", "env": env}]}});
+                let spec = json!({"replicas": 1, "template": template});
+                c.put(Kind::Deployment, &object("caller", spec));
+            },
+            "server ServiceDeleted Down",
+        ),
+        (false, |_| {}, "server MissingBackend Down"),
+    ];
+    for (index, (is_ready, edit, headline)) in cases.into_iter().enumerate() {
+        let mut cluster = shop(20);
+        cluster.add_server("green", "green", "api:2", 8080);
+        let mut green = service("green", json!(8080));
+        green["metadata"]["name"] = json!("green");
+        cluster.put(Kind::Service, &green);
+        let metadata = json!({"namespace": "shop", "name": "green", "labels": {"kubernetes.io/service-name": "green"}});
+        let endpoints =
+            vec![json!({"targetRef": {"kind": "Pod", "name": "green-0"}}); usize::from(is_ready)];
+        cluster.put(
+            Kind::EndpointSlice,
+            &json!({"metadata": metadata, "endpoints": endpoints}),
+        );
+        cluster.put(Kind::Ingress, &ingress("green"));
+        edit(&mut cluster);
+        assert_eq!(cluster.headlines(), headline, "case {index}");
+
+        let (id, mut readings) = (
+            ServiceId::new("east", "shop", "StatefulSet/server"),
+            Readings::default(),
+        );
+        cluster.0.add_wiring([(&id, &mut readings)].into_iter());
+        let moved_at = readings.wiring.unwrap().route_moved_at;
+        assert_eq!(
+            moved_at,
+            is_ready.then_some(NOW.plus_ms(-20_000)),
+            "case {index}"
+        );
+    }
 }
 
 #[test]
