@@ -6,6 +6,7 @@ mod paging;
 mod planning;
 mod playbooks;
 mod requested;
+mod same_change;
 mod suspects;
 
 use crate::case::{NextStep, is_offer, is_step};
@@ -32,7 +33,6 @@ use picket_core::revisions::with_rollback_changes;
 use picket_core::severity::Severity;
 use picket_core::steering::PageSetting;
 use picket_core::time::Timestamp;
-use picket_core::topics;
 use picket_core::words::IncidentWords;
 use picket_detection::IncidentEvent;
 use std::cmp::Reverse;
@@ -115,6 +115,8 @@ pub(crate) struct Agent<B, C, D, P> {
     settings: AgentSettings,
     pub ports: AgentPorts<B, C, D, P>,
     pub cases: BTreeMap<IncidentId, IncidentCase>,
+    /// The incidents that stand for several cases, because one change has caused those.
+    pub changes: BTreeMap<IncidentId, same_change::ChangeIncident>,
     /// Picket's own actions. The diagnosis must not mistake their rollouts for a bad deployment.
     acts: Vec<ChangeEvent>,
     /// The results of the actions of all agents.
@@ -152,6 +154,7 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine> Agent<B
             settings,
             ports,
             cases: BTreeMap::new(),
+            changes: BTreeMap::new(),
             acts: Vec::new(),
             experience: PostMortemStore::default(),
             denials: DenialHistory::default(),
@@ -183,6 +186,7 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine> Agent<B
         let id = event.incident().id.clone();
         if let (IncidentEvent::Opened(_), Some(case)) = (&event, self.cases.get_mut(&id)) {
             case.reopen(diagnose_at, now);
+            self.reopen_apart(&id, now);
         }
         match event {
             IncidentEvent::Opened(incident) | IncidentEvent::Updated(incident) => {
@@ -261,14 +265,10 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine> Agent<B
 
     /// Publishes a case that may have changed, which ends its rest.
     pub(crate) async fn publish_case(&mut self, id: &IncidentId) -> PortResult<()> {
-        let Some(case) = self.cases.get_mut(id) else {
-            return Ok(());
-        };
-        case.end_rest();
-        topics::INCIDENT
-            .at(id)
-            .put(&self.ports.bus, &case.record())
-            .await
+        if let Some(case) = self.cases.get_mut(id) {
+            case.end_rest();
+        }
+        self.put_record(id).await
     }
 
     fn let_rest(&mut self, id: &IncidentId, now: Timestamp) {
@@ -306,10 +306,6 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine> Agent<B
                 "too many notices wait for mesh.page_url; dropped this one"
             );
         }
-    }
-
-    pub(crate) fn remove_expired_cases(&mut self, now: Timestamp) {
-        self.cases.retain(|_, case| case.should_keep(now));
     }
 
     async fn process_case(&mut self, id: &IncidentId, round: StepInputs<'_>) -> PortResult<()> {
@@ -440,14 +436,15 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine> Agent<B
             return Some(why);
         }
         if let Some(revert) = action.remediation.revert() {
-            // One change can break several workloads, which then have an incident each.
+            // One change can break several workloads, which then have a case each.
             let mut cases = self.cases.values();
             let other = cases.find(|case| {
                 let proposed = case.proposed_revert();
                 case.has_action_in_flight() && proposed.is_some_and(|r| r.shares_object(revert))
             });
             if let Some(other) = other {
-                return Some(format!("waiting for the revert of {}", other.incident.id));
+                let workload = &other.incident.service;
+                return Some(format!("waiting for the same revert for {workload}"));
             }
         }
         let is_hardening = action.kind() == RemediationKind::Harden;
@@ -501,11 +498,12 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine> Agent<B
         // The approver needs the warnings even if the symptoms have paused.
         let mut record = case.record();
         record.incident.status = IncidentStatus::Open;
+        record.quiet = None;
         let sentence = with_rollback_changes(IncidentWords::of(&record).text(), &action, readings);
         let proposal = Proposal {
             id: format!("{id}-{}-{}", self.nonce, case.proposals + 1).into(),
             agent: self.profile.kind,
-            incident: id.clone(),
+            incident: case.shown_id().clone(),
             cause,
             severity: case.incident.severity,
             confidence: if is_playbook {

@@ -11,6 +11,7 @@ mod record;
 mod relapse;
 mod request;
 mod resting;
+mod same_change;
 mod situation;
 mod steps;
 
@@ -30,7 +31,7 @@ use picket_core::action::{Action, Remediation, RemediationKind};
 use picket_core::case_decision::CaseDecision;
 use picket_core::coordination::LedgerEntry;
 use picket_core::diagnosis::{Abstention, Diagnosis, Verdict};
-use picket_core::ids::EntryId;
+use picket_core::ids::{EntryId, IncidentId};
 use picket_core::incident::{Incident, IncidentStatus};
 use picket_core::ledger::EntryState;
 use picket_core::limits::LimitRule;
@@ -107,6 +108,10 @@ pub struct IncidentCase {
     /// Whether the incident has asked for the on-call engineer since it last opened.
     pub paged: bool,
     pub(super) paging: paging::PageState,
+    /// The incident that stands for it, because one change has caused both.
+    pub(super) united_in: Option<IncidentId>,
+    /// Since when the cluster's API has shown its service as down.
+    down_since: Option<Timestamp>,
     pub(super) worsened_at: Option<Timestamp>,
     /// Whether one of its workloads has been down.
     was_down: bool,
@@ -189,6 +194,8 @@ impl IncidentCase {
             needs_person_since: None,
             paged: false,
             paging: paging::PageState::default(),
+            united_in: None,
+            down_since: None,
             worsened_at: None,
             flapped_at: None,
             paged_signs: BTreeSet::new(),

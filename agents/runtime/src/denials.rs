@@ -33,14 +33,14 @@ pub(super) fn is_denied(entry: &LedgerEntry) -> bool {
 }
 
 impl DenialHistory {
-    /// Records the entry if an operator denied it.
-    pub(super) fn record(&mut self, entry: &LedgerEntry) {
+    /// Records the entry if an operator denied it. `incident` is the id of the case that proposed it.
+    pub(super) fn record(&mut self, entry: &LedgerEntry, incident: IncidentId) {
         if !is_denied(entry) {
             return;
         }
         let (proposal, action) = (&entry.proposal, entry.work.action());
         self.0.push_back(Denial {
-            incident: proposal.incident.clone(),
+            incident,
             service: action.service.clone(),
             kind: action.kind(),
             cause: proposal.cause,

@@ -497,7 +497,8 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine> AgentGr
             return Ok(());
         }
         let kinds: Vec<_> = self.agents.iter().map(|a| a.profile.kind).collect();
-        let cases = self.agents.iter().flat_map(|agent| agent.cases.keys());
+        let agents = self.agents.iter();
+        let cases = agents.flat_map(|agent| agent.cases.keys().chain(agent.changes.keys()));
         let known: Vec<IncidentId> = cases.cloned().collect();
         let bus = &self.agents[0].ports.bus;
         inherited
@@ -536,7 +537,11 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine> AgentGr
                 let bus = &self.agents[0].ports.bus;
                 inherited.accept(bus, &acceptance, now).await?;
                 for agent in &mut self.agents {
-                    Self::end_accepted_case(agent, view, &acceptance, now).await?;
+                    let cases = agent.cases_of(&acceptance.incident);
+                    let ids: Vec<_> = cases.map(|case| case.incident.id.clone()).collect();
+                    for id in ids {
+                        Self::end_accepted_case(agent, view, &id, &acceptance, now).await?;
+                    }
                 }
             }
             *revision = value.revision;
@@ -547,10 +552,11 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine> AgentGr
     async fn end_accepted_case(
         agent: &mut Agent<B, C, D, P>,
         view: &mut ClusterView,
+        id: &IncidentId,
         acceptance: &Acceptance,
         now: Timestamp,
     ) -> PortResult<()> {
-        let Some(case) = agent.cases.get_mut(&acceptance.incident) else {
+        let Some(case) = agent.cases.get_mut(id) else {
             return Ok(());
         };
         let ended = case.is_open().then(|| view.accept(&case.incident, now));
@@ -561,10 +567,10 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine> AgentGr
             let event = IncidentEvent::Resolved(incident);
             agent.handle_event(event, view, now).await?;
         }
-        if let Some(case) = agent.cases.get_mut(&acceptance.incident) {
+        if let Some(case) = agent.cases.get_mut(id) {
             case.decide(acceptance.decision().into());
         }
-        agent.publish_case(&acceptance.incident).await
+        agent.publish_case(id).await
     }
 }
 

@@ -12,7 +12,7 @@ use picket_core::severity::Severity;
 use picket_core::time::Timestamp;
 use picket_core::topics;
 use picket_detection::{Acceptance, Detector, IncidentEvent};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// After telemetry has been current for this long, the agent has detected every ongoing problem
 /// again.
@@ -55,7 +55,9 @@ impl InheritedIncidents {
         detector: &mut Detector,
         now: Timestamp,
     ) -> PortResult<()> {
-        for mut record in topics::INCIDENT.all().read(bus).await? {
+        let all: Vec<_> = topics::INCIDENT.all().read(bus).await?.collect();
+        let parts = open_parts(&all);
+        for mut record in all {
             let incident = &record.incident;
             let is_ours = !record.is_from_api()
                 && agents.contains(&incident.agent)
@@ -63,7 +65,8 @@ impl InheritedIncidents {
             if is_ours && incident.has_intrusion() && !known.contains(&incident.id) {
                 self.intrusions.push(incident.clone());
             }
-            if !is_ours || incident.status != IncidentStatus::Open || known.contains(&incident.id) {
+            let is_open = incident.status == IncidentStatus::Open || parts.contains(&incident.id);
+            if !is_ours || !is_open || known.contains(&incident.id) {
                 self.records.remove(&incident.id);
                 continue;
             }
@@ -109,12 +112,18 @@ impl InheritedIncidents {
             && !is_known(&incident.id)
             && !self.continued.contains_key(&incident.id);
         let mut record = None;
-        let earlier = self.records.values().map(|record| &record.incident);
+        let earlier = self.records.values();
         // This process saw the symptoms all at once, so it may blame another of their services.
         let earlier = earlier.filter(|earlier| is_new && is_same_fault(earlier, incident));
-        if let Some(earlier) = earlier.min_by_key(|earlier| earlier.service != incident.service) {
+        let earlier = earlier.min_by_key(|earlier| earlier.incident.service != incident.service);
+        if let Some(found) = earlier {
+            let earlier = &found.incident;
+            let by_outage = found
+                .details()
+                .down_since
+                .map_or(Severity::Four, |_| Severity::Two);
             // The record has the severity that people see, which proposals must not inherit.
-            let severity = if earlier.severity > earlier.least_severity() {
+            let severity = if earlier.severity > earlier.least_severity().max(by_outage) {
                 earlier.severity
             } else {
                 Severity::Four
@@ -187,10 +196,36 @@ impl InheritedIncidents {
     }
 }
 
-fn is_same_fault(earlier: &Incident, later: &Incident) -> bool {
+/// Returns the merged incidents that an open one lists as broken by the same change. Each was a
+/// case of its own, which goes on.
+fn open_parts(records: &[IncidentRecord]) -> BTreeSet<IncidentId> {
+    let open = records
+        .iter()
+        .filter(|record| record.incident.status == IncidentStatus::Open);
+    let open: BTreeMap<_, _> = open.map(|record| (&record.incident.id, record)).collect();
+    let is_part = |record: &&IncidentRecord| {
+        let into = record.incident.merged_into.as_ref();
+        let whole = into.and_then(|id| open.get(id));
+        let mut listed = whole
+            .into_iter()
+            .flat_map(|whole| &whole.details().same_change);
+        listed.any(|broken| {
+            let has_offer = broken.offer.is_some() && broken.offer == record.entry;
+            !broken.is_over && (broken.workload == record.incident.service || has_offer)
+        })
+    };
+    let parts = records.iter().filter(is_part);
+    parts.map(|record| record.incident.id.clone()).collect()
+}
+
+fn is_same_fault(record: &IncidentRecord, later: &Incident) -> bool {
+    let earlier = &record.incident;
+    // The record of a change also has the anomalies of its other cases.
+    let is_united = !record.details().same_change.is_empty();
     let is_shared = |a: &Anomaly| {
         let mut all = later.anomalies.iter();
         !a.is_harmless()
+            && (!is_united || a.service == earlier.service)
             && all.any(|b| (&a.service, a.symptom, &a.object) == (&b.service, b.symptom, &b.object))
     };
     earlier.agent == later.agent

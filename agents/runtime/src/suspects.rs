@@ -1,14 +1,13 @@
 //! Uses the changes that the observer suspects: they open incidents, and steer their diagnosis.
 
-use picket_core::action::Digest;
 use picket_core::anomaly::{Anomaly, DetectorKind, Direction, Symptom};
 use picket_core::change::SAME_RELEASE_MS;
-use picket_core::change::{PathStep, Suspect, WayBack};
+use picket_core::change::{FieldChange, Suspect, WayBack};
 use picket_core::cluster_problem::{Impact, SuspectedFailure, UNREACHED_PODS_SERIES};
 use picket_core::ids::ServiceId;
 use picket_core::incident::{ChangeKind, Incident};
 use picket_core::owner::ManagingTool;
-use picket_core::pages::keys_of_write;
+use picket_core::pages::{keys_of_helm_upgrade, keys_of_write};
 use picket_core::ports::{DiagnosisContext, Readings};
 use picket_core::severity::has_impact;
 use picket_core::time::Timestamp;
@@ -28,10 +27,8 @@ const DIRECT_SCORE: f64 = 10.0;
 /// Returns true for a change of the workload's pod template.
 #[must_use]
 pub fn is_release(suspect: &Suspect) -> bool {
-    let is_template = |step: &PathStep| matches!(step, PathStep::Key(key) if key == "template");
     let mut fields = suspect.change.fields.iter();
-    suspect.way_back == WayBack::OwnRemedy
-        && fields.any(|field| field.path.0.get(1).is_some_and(is_template))
+    suspect.way_back == WayBack::OwnRemedy && fields.any(FieldChange::is_of_pod_template)
 }
 
 /// Returns a problem in the cluster's API as an anomaly, if Picket can take back the change behind
@@ -188,27 +185,16 @@ pub(crate) fn clears_rollout(failure: &SuspectedFailure, service: &ServiceId) ->
 }
 
 /// Returns keys of which two suspects share one if they are the same change: by [`keys_of_write`],
-/// one Helm release, or the same new values by the same writer. The writer and the time alone join nothing.
+/// or as one upgrade of a Helm release. The writer and the time alone join nothing.
 pub(crate) fn keys_of_change(suspect: &Suspect, known: Option<&Readings>) -> BTreeSet<String> {
-    let (change, cluster) = (&suspect.change, &suspect.workload.cluster);
-    let mut keys = Vec::new();
+    let change = &suspect.change;
+    let mut keys: BTreeSet<_> = keys_of_write(suspect).into_iter().collect();
     if let Some(ManagingTool::Helm { release, namespace }) =
         known.and_then(|known| known.circumstances.owner.as_ref())
         && change.is_by_helm()
     {
         let namespace = namespace.as_ref().unwrap_or(&change.object.namespace);
-        keys.push(format!("{namespace} {release}"));
+        keys.extend(keys_of_helm_upgrade(suspect, namespace, release));
     }
-    if is_release(suspect) {
-        let values: Vec<_> = change
-            .fields
-            .iter()
-            .map(|field| (field.path.0.last(), &field.after))
-            .collect();
-        keys.push(format!("{:?} {values:?}", change.manager));
-    }
-    keys.iter()
-        .map(|key| Digest::of(format!("{cluster} {key}").as_bytes()).0)
-        .chain(keys_of_write(suspect))
-        .collect()
+    keys
 }

@@ -350,7 +350,12 @@ impl Case {
         let Some(published) = &self.published else {
             return true;
         };
-        let is_new = |offer: Action| !published.runs().any(|run| run.is_about(&offer));
+        // One change is investigated once, however many workloads need the same repair.
+        let has_judged = |run: &Investigation, offer: &Action| {
+            let is_same = |judged: &Action| self.record.is_same_repair(judged, offer);
+            run.is_about(offer) || run.offer.as_ref().is_some_and(is_same)
+        };
+        let is_new = |offer: Action| !published.runs().any(|run| has_judged(run, &offer));
         let has_failed = Some(self.record.details().failed_repairs.len()) > self.failed_repairs;
         let has_news = has_failed || offer_of(&self.record).is_some_and(is_new);
         self.running.is_none()

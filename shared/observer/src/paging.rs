@@ -42,7 +42,10 @@ impl OpenOnCallPages {
             let earlier = self.open.get(&page.workload);
             // Receivers know the page by these.
             if let Some(earlier) = earlier {
-                page.incident = earlier.incident.clone();
+                // One that repeats an agent's page follows that into another incident.
+                if !(earlier.sent_by_agent && page.sent_by_agent) {
+                    page.incident = earlier.incident.clone();
+                }
                 page.since = earlier.since;
                 page.sent_by_agent = earlier.sent_by_agent;
                 let has_worsened = page.severity > earlier.severity;

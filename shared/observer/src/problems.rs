@@ -4,6 +4,7 @@
 mod agents;
 mod record;
 mod same_change;
+mod severity;
 mod situation;
 
 use super::first_scan::FirstScan;
@@ -22,11 +23,13 @@ use picket_core::incident::IncidentStatus;
 use picket_core::incident_record::IncidentRecord;
 use picket_core::pages::{ProblemPage, Quiet};
 use picket_core::ports::{Bus, PortResult};
+use picket_core::severity::Severity;
 use picket_core::steering::{IncidentRef, PageSetting};
 use picket_core::time::Timestamp;
 use picket_core::topics;
 use picket_core::workload_names::WorkloadNames;
-use record::{incident_for_problem, page_for_problem, severity_of};
+use record::{incident_for_problem, page_for_problem};
+use same_change::Part;
 use situation::{Circumstances, trouble_of};
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -42,6 +45,8 @@ type Facts = BTreeMap<ServiceId, ServiceFacts>;
 struct Judgement {
     /// `None` if the problem needs no incident of its own.
     record: Option<IncidentRecord>,
+    /// Set if it belongs to the incident of another workload that the same change has broken.
+    part: Option<Part>,
     page: Option<ProblemPage>,
 }
 
@@ -56,6 +61,8 @@ pub(super) struct ProblemIncidents {
     served: BTreeSet<ServiceId>,
     /// The current problems that the agents' incidents need.
     evidence: BTreeMap<ServiceId, ClusterProblem>,
+    /// The severities that the agents' incidents must reach, and since when each workload is down.
+    severities: BTreeMap<ServiceId, (Severity, Option<Timestamp>)>,
     /// The last suspects of each current problem. They stay after the change was taken back.
     suspects: BTreeMap<ServiceId, Vec<Suspect>>,
     /// The opening time of the oldest incident from the cluster's API on the bus.
@@ -178,6 +185,8 @@ impl ProblemIncidents {
         self.first_scan
             .update(bus, cluster, problems, earlier, self.oldest, now)
             .await?;
+        self.note_severities(problems, facts);
+        let leads = self.unite(problems, now);
         let facts_of = |workload: &ServiceId| facts.and_then(|facts| facts.get(workload));
         // The pods that replace broken ones show no problem while they start.
         let is_healthy = |workload: &ServiceId| {
@@ -185,14 +194,26 @@ impl ProblemIncidents {
                 && facts_of(workload).is_none_or(|facts| facts.ready >= facts.desired)
         };
         let runs = |workload: &ServiceId| facts_of(workload).is_some_and(|facts| facts.ready > 0);
-        let leads = self.leads(problems, now);
         let judge = |problem| self.judge(problem, &leads, facts, has_telemetry, now);
         let mut judged = Vec::from_iter(problems.iter().map(judge));
+        let parts: Vec<_> = judged
+            .iter_mut()
+            .filter_map(|judgement| judgement.part.take())
+            .collect();
+        for judgement in &mut judged {
+            if let Some(record) = &mut judgement.record {
+                self.add_parts(record, &parts, now);
+            }
+        }
         // An incident whose new pods still start keeps its place like any other.
         let unlisted = self.open.values();
         let unlisted = unlisted.filter(|known| !self.seen_at.contains_key(&known.incident.service));
         judged.extend(unlisted.cloned().map(|mut record| {
-            if is_healthy(&record.incident.service) {
+            let mut others = record.details().same_change.iter();
+            let is_starting = others.any(|broken| {
+                !is_healthy(&broken.workload) && !self.seen_at.contains_key(&broken.workload)
+            });
+            if is_healthy(&record.incident.service) && !is_starting {
                 record.incident.status = IncidentStatus::Resolved;
                 record.has_recovered = record.incident.services.iter().any(runs)
                     || self.succeeded.contains(&record.incident.service)
@@ -200,13 +221,14 @@ impl ProblemIncidents {
             }
             Judgement {
                 record: Some(record),
+                part: None,
                 page: None,
             }
         }));
         let left_out = make_room(&mut judged, &self.open);
         let mut recovered = BTreeSet::new();
         let mut due = Vec::new();
-        for Judgement { record, page } in judged {
+        for Judgement { record, page, .. } in judged {
             due.extend(page);
             let Some(mut record) = record else {
                 continue;
@@ -298,16 +320,7 @@ impl ProblemIncidents {
         let workload = &problem.workload;
         let (known, covering) = (self.open.get(workload), self.covering(problem));
         let was_there_before = self.first_scan.predates_first_scan(workload);
-        let suffering = std::iter::once(workload).chain(&problem.affected);
-        let suffering = suffering.filter_map(|workload| facts?.get(workload));
-        let most_critical = suffering.min_by_key(|facts| facts.tier);
-        // A node or a Gateway is down if a workload is down with it.
-        let carries_others = !problem.affected.is_empty() || workload.kind() == Some("Node");
-        let has_expired = problem.facts.as_ref().is_some_and(|own| own.has_expired);
-        let has_served = self.served.contains(workload)
-            || ((carries_others || has_expired) && !was_there_before);
-        let is_outage = problem.impact == Impact::Down && (has_served || problem.is_lost_metrics());
-        let severity = severity_of(problem, most_critical, is_outage);
+        let (severity, is_outage) = self.severity(problem, facts);
         let mut record = incident_for_problem(problem, was_there_before, known, severity, now);
         record.suspects = self.suspects_of(workload).to_vec();
         let led = leads.iter().filter(|(_, lead)| *lead == workload);
@@ -351,7 +364,9 @@ impl ProblemIncidents {
                 && !self.is_aftermath(problem, now));
         let page = (pages && (has_incident || covering.or(lead).is_some())).then(|| {
             let facts = facts.and_then(|facts| facts.get(workload));
-            page_for_problem(problem, &record, covering, facts, now)
+            let mut page = page_for_problem(problem, &record, covering, facts, now);
+            page.context.causes = self.causes_of(problem, facts);
+            page
         });
         record.needs_person_since = pages.then(|| record.needs_person_since.unwrap_or(now));
         if let Some(agents) = covering {
@@ -363,8 +378,13 @@ impl ProblemIncidents {
                 record.incident.merged_into = Some(agents.incident.id.clone());
             }
         }
+        let part = leads.get(workload).map(|lead| Part {
+            lead: lead.clone(),
+            record: record.clone(),
+        });
         Judgement {
             record: has_incident.then_some(record),
+            part,
             page,
         }
     }

@@ -7,7 +7,7 @@ use crate::group::ENDED_ENTRIES_MAX;
 use picket_core::action::Remediation;
 use picket_core::coordination::{Command, LedgerEntry};
 use picket_core::ids::{EntryId, ServiceId};
-use picket_core::incident::{ChangeEvent, ChangeKind};
+use picket_core::incident::{ChangeEvent, ChangeKind, IncidentStatus};
 use picket_core::incident_record::IncidentRecord;
 use picket_core::ledger::EntryState;
 use picket_core::limits::LimitRule;
@@ -53,7 +53,8 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine> Agent<B
         self.acts
             .retain(|act| now.since_ms(act.at) < OWN_ACTION_RETENTION_MS);
         for entry in entries {
-            self.denials.record(entry);
+            let proposer = self.proposer_of(entry);
+            self.denials.record(entry, proposer);
             self.experience.note_undo(entry);
         }
         let kind = self.profile.kind;
@@ -70,11 +71,12 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine> Agent<B
     /// Ends the waits for a model. A repair that waits in the ledger then goes on, or is withdrawn.
     pub(super) async fn hear_model(&mut self, round: StepInputs<'_>) -> PortResult<()> {
         let mut judged = Vec::new();
-        for (id, case) in &mut self.cases {
+        for case in self.cases.values_mut() {
             if case.awaits_model() {
-                let topic = topics::INVESTIGATION.at(id);
+                let is_united = self.changes.contains_key(case.shown_id());
+                let topic = topics::INVESTIGATION.at(case.shown_id());
                 if let Some(found) = topic.get_new(&self.ports.bus, &mut 0).await? {
-                    case.hear_model(&found, round.now);
+                    case.hear_model(&found, is_united, round.now);
                 }
                 judged.extend(case.model_waits.judged_entry(round.now).cloned());
             }
@@ -89,10 +91,17 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine> Agent<B
     /// Returns the case's entry if that waits for fresh evidence.
     pub(crate) async fn continue_case(
         &mut self,
-        earlier: IncidentRecord,
+        mut earlier: IncidentRecord,
         now: Timestamp,
     ) -> PortResult<Option<LedgerEntry>> {
         let id = earlier.incident.id.clone();
+        let united_in = earlier.incident.merged_into.take();
+        earlier.incident.status = IncidentStatus::Open;
+        let is_united = united_in.is_some() || !earlier.details().same_change.is_empty();
+        let shown_id = united_in.clone().unwrap_or_else(|| id.clone());
+        if is_united {
+            self.continue_change(&shown_id).await?;
+        }
         let has_request = earlier.details().requested_entry.is_some();
         // The process may have ended before it wrote the entry into the record.
         let mut entries = Vec::<LedgerEntry>::new();
@@ -108,7 +117,20 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine> Agent<B
             .into_iter()
             .partition(|entry| entry.proposal.is_requested());
         requests.sort_by_key(changed_at);
-        entries.retain(|entry| entry.proposal.incident == id && entry.parent.is_none());
+        // The proposals of all cases of a change name one incident.
+        let is_own = |entry: &LedgerEntry| {
+            let (named, target) = (&entry.proposal.incident, &entry.work.action().service);
+            let blamed = earlier.suspects.first().map(|best| &best.workload);
+            let fits = !is_united
+                || earlier.entry.as_ref() == Some(&entry.id)
+                || *target == earlier.incident.service
+                || Some(target) == blamed;
+            let mut cases = self.cases.values();
+            (*named == id || *named == shown_id)
+                && fits
+                && !cases.any(|case| case.entry.as_ref() == Some(&entry.id))
+        };
+        entries.retain(|entry| entry.parent.is_none() && is_own(entry));
         let useless = entries.iter().filter(|entry| {
             entry.proposal.cause == MITIGATION
                 && entry.helped() == Some(false)
@@ -129,10 +151,12 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine> Agent<B
         // The agents start over when the coordinator returns, and need the entry's id then.
         let unread = earlier.entry.filter(|_| self.is_cut_off);
         let has_entry = entry.is_some() || unread.is_some();
-        if !has_entry && earlier.needs_person_since.is_none() && page.is_none() && !has_request {
+        let has_paged = earlier.needs_person_since.is_some() || page.is_some();
+        if !(has_entry || has_paged || has_request || is_united) {
             return Ok(None);
         }
         let mut case = IncidentCase::new(earlier.incident, now, now);
+        case.united_in = united_in;
         case.diagnosis = earlier.diagnosis;
         case.useless = useless;
         case.entry = unread;
@@ -167,7 +191,7 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine> Agent<B
         round: StepInputs<'_>,
     ) -> PortResult<()> {
         let now = round.now;
-        let id = entry.proposal.incident.clone();
+        let id = self.proposer_of(entry);
         let needs_evidence = entry.state == EntryState::Queued
             && entry.parent.is_none()
             && entry
@@ -220,11 +244,12 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine> Agent<B
         round: StepInputs<'_>,
     ) -> PortResult<()> {
         let action = entry.work.action();
+        let case = self.cases.get(&self.proposer_of(entry));
         // An incident may have begun while the action waited for its approval.
         let view = round.clusters.get(&action.service.cluster);
         let against = view.and_then(|view| view.reason_not_to_lower(action, round.now));
         let against = against.or_else(|| {
-            let case = self.cases.get(&entry.proposal.incident)?;
+            let case = case?;
             let view = view.filter(|view| view.is_telemetry_current(round.now))?;
             // Telemetry that catches up shows a recovery well before the incident is resolved.
             let has_waited = entry.state == EntryState::Queued && entry.approved_by.is_some();
@@ -232,10 +257,11 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine> Agent<B
                 && case.has_harm_ended(round.now, view.report_interval_ms()))
             .then(|| "the newest report shows no harm".to_owned())
         });
-        let case = self.cases.get(&entry.proposal.incident);
         let is_warned = case.is_some_and(|case| case.model_waits.forbids(entry));
         let against = against.or(is_warned.then(|| MODEL_WARNS.to_owned()));
-        let command = match (is_incident_open(&self.cases, &entry.proposal), against) {
+        let is_open = case.map(IncidentCase::is_open);
+        let is_open = is_open.or_else(|| is_incident_open(&self.cases, &entry.proposal));
+        let command = match (is_open, against) {
             (None, _) => return Ok(()),
             (Some(true), Some(why)) => Command::Withdraw {
                 entry: entry.id.clone(),

@@ -26,7 +26,10 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine> Agent<B
                 continue;
             }
             let (named, onset, before) = (
-                IncidentRef::from(&case.incident),
+                IncidentRef {
+                    id: case.shown_id().clone(),
+                    ..IncidentRef::from(&case.incident)
+                },
                 case.incident.onset,
                 case.blocker(),
             );

@@ -1,16 +1,16 @@
 //! Publishes which incidents need a person.
 
 use super::Agent;
+use super::same_change::ChangeIncident;
 use crate::IncidentCase;
 use crate::case::is_context;
 use crate::cluster::ClusterView;
 use picket_core::anomaly::{Anomaly, Symptom};
 use picket_core::cluster_problem::is_about_unreached_pods;
-use picket_core::ids::{ClusterName, EntryId, IncidentId, ServiceId};
+use picket_core::ids::{ClusterName, IncidentId};
 use picket_core::severity::has_impact;
 
 use picket_core::incident::Incident;
-use picket_core::incident_record::IncidentRecord;
 use picket_core::pages::{Effort, ProblemPage, Quiet, Situation, Stake, Trouble, why_quiet};
 
 use picket_core::ports::{Bus, Coordinator, DiagnosticEngine, PortResult, SafetyPolicyEngine};
@@ -18,10 +18,8 @@ use picket_core::steering::IncidentRef;
 use picket_core::time::Timestamp;
 use picket_core::topics;
 use std::cmp::Reverse;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
-/// A page lists this many other workloads.
-const ALSO_BROKEN_MAX: usize = 8;
 /// A coordinator that is away for longer has not just lost its leader.
 const ELECTION_MS_MAX: i64 = 20_000;
 /// After this much real time, the other pages wait for the next step. A graver one may be due by then.
@@ -68,7 +66,7 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine> Agent<B
         }
     }
 
-    fn can_page(&self, case: &IncidentCase) -> bool {
+    pub(super) fn can_page(&self, case: &IncidentCase) -> bool {
         !(self.settings.replay || self.profile.patient || case.incident.is_episode())
     }
 
@@ -101,7 +99,6 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine> Agent<B
             case.paging.is_ledger_lost = self.cut_off_since.is_some_and(is_lost);
             case.note_repair(now);
         }
-        let with_new_victims = self.gather_victims_by_change();
         let (leads, mut intervals_ms) = (self.leading_pages(), BTreeMap::new());
         let (mut due, mut waits, mut troubles) = (Vec::new(), Vec::new(), Vec::new());
         for (id, case) in &self.cases {
@@ -117,7 +114,7 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine> Agent<B
                 .entry(cluster)
                 .or_insert_with(|| view.report_interval_ms());
             let (mut situation, rule) = self.situation(case, view, interval_ms, now);
-            situation.same_fault = leads.get(id).cloned();
+            situation.same_fault = leads.get(case.shown_id()).cloned();
             let (quiet, trouble) = self.judge(case, &situation, now);
             let has_new_trouble = case.paging.has_new_trouble || trouble != case.paging.trouble;
             if has_new_trouble {
@@ -133,7 +130,6 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine> Agent<B
                     page.context.is_handled
                         || case.needs_person_since.is_none()
                         || case.severity() > page.severity
-                        || with_new_victims.contains(id)
                 }
                 Some(page) => !page.context.is_handled && case.has_need_lapsed(now),
             };
@@ -166,12 +162,16 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine> Agent<B
                 break;
             }
         }
-        result
+        result.and(self.publish_changes(now).await)
     }
 
     /// Returns for each open page the gravest one with the same cause, if that is another.
     fn leading_pages(&self) -> BTreeMap<IncidentId, IncidentId> {
-        let mut open = Vec::from_iter(self.cases.values().filter_map(IncidentCase::open_page));
+        let cases = self.cases.values();
+        let alone = cases.filter(|case| !self.changes.contains_key(case.shown_id()));
+        let of_changes = self.changes.values().filter_map(ChangeIncident::open_page);
+        let open = alone.filter_map(IncidentCase::open_page).chain(of_changes);
+        let mut open: Vec<_> = open.collect();
         open.sort_by_key(|page| (Reverse(page.severity), page.since));
         let (mut first, mut leads) = (BTreeMap::new(), BTreeMap::new());
         for page in open {
@@ -183,48 +183,6 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine> Agent<B
             }
         }
         leads
-    }
-
-    /// Lets each page list the other workloads that its change has hit, those with an offer first.
-    /// Returns the incidents whose list is new.
-    fn gather_victims_by_change(&mut self) -> Vec<IncidentId> {
-        let mut victims: BTreeMap<String, Vec<(ServiceId, Option<EntryId>)>> = BTreeMap::new();
-        for case in self.cases.values().filter(|case| case.is_open()) {
-            let offer = case.entry.as_ref().filter(|_| case.is_offer_open());
-            for change in &case.suspicion.changes {
-                let victim = (case.incident.service.clone(), offer.cloned());
-                victims.entry(change.clone()).or_default().push(victim);
-            }
-        }
-        let mut changed = Vec::new();
-        for (id, case) in self
-            .cases
-            .iter_mut()
-            .filter(|(_, case)| case.open_page().is_some())
-        {
-            let changes = case.suspicion.changes.iter();
-            let all = changes.filter_map(|change| victims.get(change)).flatten();
-            let others: BTreeSet<_> = all
-                .filter(|(workload, _)| *workload != case.incident.service)
-                .map(|(workload, offer)| (offer.is_none(), workload, offer))
-                .collect();
-            let named = others.iter().take(ALSO_BROKEN_MAX);
-            let mut lines: Vec<_> = named
-                .map(|(_, workload, offer)| match offer {
-                    Some(entry) => format!("{workload}: picket approve {entry}"),
-                    None => format!("{workload} is hit by the same change"),
-                })
-                .collect();
-            if others.len() > lines.len() {
-                let more = others.len() - lines.len();
-                lines.push(format!("{more} more workloads on the dashboard"));
-            }
-            if lines != case.paging.also_broken {
-                case.paging.also_broken = lines;
-                changed.push(id.clone());
-            }
-        }
-        changed
     }
 
     fn situation(
@@ -283,16 +241,16 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine> Agent<B
         // The case goes first, because the notifier routes a page by its incident.
         let has_changed = case.paging.has_new_trouble || quiet != case.paging.quiet;
         if is_new_need || (case.is_open() && has_changed) {
-            let record = IncidentRecord {
-                quiet,
-                ..case.record()
-            };
-            topics::INCIDENT
-                .at(id)
-                .put(&self.ports.bus, &record)
-                .await?;
-            case.paging.quiet = record.quiet;
-            case.paging.has_new_trouble = false;
+            let before = std::mem::replace(&mut case.paging.quiet, quiet);
+            let written = self.put_record(id).await;
+            if let Some(case) = self.cases.get_mut(id) {
+                case.paging.has_new_trouble &= written.is_err();
+                // The next step must find the reason unpublished.
+                if written.is_err() {
+                    case.paging.quiet = before;
+                }
+            }
+            written?;
         }
         match page {
             Some(page) => self.put_page(page, now).await,
@@ -304,7 +262,9 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine> Agent<B
         let Some(case) = self.cases.get_mut(&page.incident) else {
             return Ok(());
         };
-        if case.paging.published.as_ref() != Some(&page) {
+        if let Some(change) = self.changes.get_mut(case.shown_id()) {
+            change.changed.insert(page.incident.clone());
+        } else if case.united_in.is_none() && case.paging.published.as_ref() != Some(&page) {
             let topic = topics::INCIDENT_PAGE.at(&page.incident);
             topic.put(&self.ports.bus, &page).await?;
         }

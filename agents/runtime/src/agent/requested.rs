@@ -2,7 +2,7 @@
 //! progress in its incidents, and pages if one goes wrong.
 
 use super::{Agent, StepInputs};
-use crate::case::describe_request;
+use crate::case::{IncidentCase, describe_request};
 use crate::cluster::ClusterView;
 use crate::suspects::failure_of;
 use picket_core::action_query::{ActionAnswer, ActionQuery};
@@ -32,19 +32,18 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine> Agent<B
                 service.cluster
             ));
         }
-        let is_named = |incident: &Incident| query.incident.as_ref() == Some(&incident.id);
+        let is_named = |case: &IncidentCase| query.incident.as_ref() == Some(case.shown_id());
         let cases = self.cases.values().filter(|case| {
             let incident = &case.incident;
             let mut suspects = case.suspicion.suspects.iter();
             case.is_open()
                 && !incident.is_episode()
                 && incident.service.cluster == service.cluster
-                && (is_named(incident)
+                && (is_named(case)
                     || incident.services.contains(service)
                     || suspects.any(|suspect| suspect.workload == *service))
         });
-        let case =
-            cases.max_by_key(|case| (is_named(&case.incident), case.incident.service == *service));
+        let case = cases.max_by_key(|case| (is_named(case), case.incident.service == *service));
         let incident = case.map_or_else(
             || without_symptoms(service, now),
             |case| view.current(&case.incident),
@@ -80,7 +79,7 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine> Agent<B
             Err(error) => Some(vec![format!("Picket could not judge this: {error}")]),
         };
         let mut review = review_request(action, judged, &context);
-        review.incident = case.map(|case| case.incident.id.clone());
+        review.incident = case.map(|case| case.shown_id().clone());
         Ok(review)
     }
 
@@ -115,7 +114,15 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine> Agent<B
         }
         let mut changed = Vec::new();
         for (incident, case) in &mut self.cases {
-            if case.follow_request(entry, round.now) {
+            // The incident of a change, which the request may name, has other workloads too.
+            let is_for_other = self.changes.contains_key(case.shown_id())
+                && !case.incident.services.contains(service)
+                && case
+                    .suspicion
+                    .suspects
+                    .iter()
+                    .all(|suspect| suspect.workload != *service);
+            if !is_for_other && case.follow_request(entry, round.now) {
                 changed.push(incident.clone());
             }
         }

@@ -9,7 +9,7 @@ use picket_core::ports::{Bus, Coordinator, DiagnosticEngine, PortResult, SafetyP
 use picket_core::time::Timestamp;
 
 impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine> Agent<B, C, D, P> {
-    /// Publishes the incidents whose suspects have changed, and withdraws their outdated reverts.
+    /// Publishes the incidents of which the observer has news, and withdraws their outdated reverts.
     pub(crate) async fn follow_suspects(
         &mut self,
         cluster: &ClusterName,
@@ -26,19 +26,26 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine> Agent<B
                     case.note_problem(problem);
                 }
                 let failure = failure_of(&case.incident, |service| view.readings(service));
-                if case.record_suspects(failure.map(|f| f.suspects).unwrap_or_default(), now) {
-                    let best = case
-                        .suspicion
-                        .suspects
-                        .first()
-                        .filter(|best| !best.is_hinted);
-                    case.suspicion.changes = best
+                let suspects = failure.map(|failure| failure.suspects).unwrap_or_default();
+                let has_new_suspects = case.record_suspects(suspects, now);
+                let suspicion = &mut case.suspicion;
+                // An incident that opens again forgets its change until the observer suspects it again.
+                if has_new_suspects
+                    || (suspicion.changes.is_empty() && suspicion.dropped_at.is_none())
+                {
+                    let best = suspicion.suspects.first().filter(|best| !best.is_hinted);
+                    suspicion.changes = best
                         .map(|best| keys_of_change(best, view.readings(&best.workload)))
                         .unwrap_or_default();
-                    changed.push((id.clone(), case.outdated_revert().cloned()));
+                }
+                let has_news = case.follow_observer(|service| view.readings(service), now);
+                if has_new_suspects || has_news {
+                    let outdated = case.outdated_revert().filter(|_| has_new_suspects);
+                    changed.push((id.clone(), outdated.cloned()));
                 }
             }
         }
+        self.unite_cases(cluster);
         let mut result = Ok(());
         for (id, outdated) in changed {
             result = result.and(self.publish_case(&id).await);

@@ -2,9 +2,11 @@
 
 use super::{CaseStage, IncidentCase};
 use picket_core::anomaly::Anomaly;
+use picket_core::ids::ServiceId;
 use picket_core::incident::{Incident, IncidentStatus};
 use picket_core::ledger::EntryState;
-use picket_core::severity::Severity;
+use picket_core::ports::Readings;
+use picket_core::severity::{Severity, has_impact};
 use picket_core::time::Timestamp;
 
 impl IncidentCase {
@@ -39,6 +41,35 @@ impl IncidentCase {
         if self.severity() > before {
             self.worsened_at = Some(now);
         }
+    }
+
+    /// Takes the severity that the observer gives to the problems of its workloads, so that both
+    /// page alike. Returns true if the incident's record changes.
+    pub(crate) fn follow_observer<'a>(
+        &mut self,
+        readings: impl Fn(&ServiceId) -> Option<&'a Readings>,
+        now: Timestamp,
+    ) -> bool {
+        let anomalies = self.incident.anomalies.iter();
+        let mut failures = anomalies
+            .filter(|a| has_impact(a.symptom) && !a.is_harmless())
+            .peekable();
+        if failures.peek().is_none() || self.paging.has_later_cut_off {
+            return self.down_since.take().is_some();
+        }
+        let changed = self.suspicion.suspects.first().map(|best| &best.workload);
+        let workloads = failures.map(|a| &a.service).chain(changed);
+        let severity = workloads
+            .chain([&self.incident.service])
+            .filter_map(|workload| readings(workload)?.api_severity)
+            .max();
+        let before = (self.severity(), self.down_since);
+        self.least_severity = self.least_severity.max(severity.unwrap_or(Severity::Four));
+        self.down_since = readings(&self.incident.service).and_then(|known| known.api_down_since);
+        if self.severity() > before.0 {
+            self.worsened_at = Some(now);
+        }
+        (self.severity(), self.down_since) != before
     }
 
     /// Returns the severity that people see. Proposals have that of `incident`, because severity 2

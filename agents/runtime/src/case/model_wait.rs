@@ -128,14 +128,33 @@ impl IncidentCase {
         true
     }
 
-    /// Ends the waits of the repairs that a model has judged, or has failed to.
-    pub(crate) fn hear_model(&mut self, found: &PublishedInvestigation, now: Timestamp) {
+    /// Ends the waits of the repairs that a model has judged, or has failed to. If the case
+    /// `is_united` with others, the verdict on the same repair for one of those counts too.
+    pub(crate) fn hear_model(
+        &mut self,
+        found: &PublishedInvestigation,
+        is_united: bool,
+        now: Timestamp,
+    ) {
         for wait in &mut self.model_waits.all {
             let run = found.runs().find(|run| run.is_about(&wait.action));
-            let Some(run) = run.filter(|_| now <= wait.until) else {
+            let is_same = |offer: &Action| {
+                is_united
+                    && offer.kind() == wait.action.kind()
+                    && offer.service != wait.action.service
+            };
+            let of_other = || {
+                found
+                    .runs()
+                    .find(|run| run.offer.as_ref().is_some_and(is_same))
+            };
+            let Some(run) = run.or_else(of_other).filter(|_| now <= wait.until) else {
                 continue;
             };
-            wait.is_warned = run.warns_against(&wait.action);
+            wait.is_warned = run
+                .offer
+                .as_ref()
+                .is_some_and(|offer| run.warns_against(offer));
             let is_busy = matches!(
                 run.end,
                 InvestigationEnd::Running | InvestigationEnd::Queued

@@ -2,12 +2,15 @@
 
 use super::{CaseStage, IncidentCase};
 use crate::intrusion::is_security_event;
-use picket_core::action::Digest;
 use picket_core::anomaly::Anomaly;
 use picket_core::cluster_problem::{ClusterProblem, Impact, is_about_unreached_pods};
 use picket_core::diagnosis::Diagnosis;
+use picket_core::harm::WORK_UNDONE;
+use picket_core::incident_record::IncidentRecord;
 use picket_core::ledger::EntryState;
-use picket_core::pages::{PageContext, ProblemPage, Quiet, Trouble, cause_of_harm, is_later_fault};
+use picket_core::pages::{
+    PageContext, ProblemPage, Quiet, Trouble, cause_of_harm, cause_of_place, is_later_fault,
+};
 use picket_core::severity::Severity;
 use picket_core::time::Timestamp;
 use picket_core::words::PageLines;
@@ -15,10 +18,12 @@ use std::collections::BTreeSet;
 
 /// A page asks for a person at least this long, so that the notifier sees a brief need too.
 const NEED_LASTS_MS: i64 = 10_000;
+/// The queues of one worker that stops begin to fill within this time.
+const SAME_STALL_MS: i64 = 10 * 60_000;
 
 #[derive(Clone, Debug, Default)]
 pub(crate) struct PageState {
-    /// The page as it is on the bus.
+    /// The page as it is on the bus, unless that of a change stands for it.
     pub published: Option<ProblemPage>,
     /// When the page's text was last renewed.
     pub renewed_at: Timestamp,
@@ -28,8 +33,6 @@ pub(crate) struct PageState {
     pub action_severity: Option<Severity>,
     /// When the latest entry entered its state.
     pub action_since: Timestamp,
-    /// The workloads of the other incidents that blame the same change, each with its open offer.
-    pub also_broken: Vec<String>,
     /// Why it does not page, as its record on the bus says.
     pub quiet: Option<Quiet>,
     pub trouble: Option<Trouble>,
@@ -89,55 +92,7 @@ impl IncidentCase {
         self.paging.has_later_cut_off && is_about_unreached_pods(anomaly)
     }
 
-    /// Returns what is broken and what Picket has done about it, and the next step.
-    fn lines(&self, now: Timestamp) -> (PageLines, Option<String>) {
-        let mut record = self.record();
-        // The facts that rest on these go with them. A team can ask for a page that has no others.
-        if !record
-            .incident
-            .anomalies
-            .iter()
-            .all(Anomaly::is_harmless_now)
-        {
-            record.incident.anomalies.retain(|a| !a.is_harmless_now());
-        }
-        let (mut lines, mut next) = PageLines::of(&record);
-        if let Some(update) = &self.update {
-            record.diagnosis = Some(update.clone());
-            let (latest, latest_next) = PageLines::of(&record.with_decision(self.shown_decision()));
-            lines.what = latest.what;
-            lines.why = latest.why;
-            next = latest_next;
-        }
-        if let Some(outage) = self
-            .incident
-            .outage()
-            .filter(|a| a.service == self.incident.service || lines.what.is_empty())
-            .filter(|a| !self.is_left_to_observer(a))
-        {
-            lines.down_min = Some((now.since_ms(outage.onset) / 60_000).max(1));
-        }
-        if let Some(text) = &self.playbooks.matches.suspension {
-            lines.status = format!("{text}. {}", lines.status).trim_end().to_owned();
-        }
-        // An offer has it among its warnings.
-        if let Some(text) = &self.playbooks.matches.missing_labels
-            && !lines.cost.contains(text)
-        {
-            lines.status = format!("{} {text}.", lines.status).trim_start().to_owned();
-        }
-        if self.incident.has_intrusion() {
-            let (status, id) = (&lines.status, &self.incident.id);
-            let text = format!(
-                "{status} This stays open until the pod is gone or quarantined, or you run `picket incident accept {id} --why REASON`."
-            );
-            text.trim_start().clone_into(&mut lines.status);
-        }
-        lines.also.clone_from(&self.paging.also_broken);
-        (lines, next)
-    }
-
-    fn is_about_security(&self) -> bool {
+    pub(super) fn is_about_security(&self) -> bool {
         self.incident.anomalies.iter().any(is_security_event)
     }
 
@@ -150,12 +105,12 @@ impl IncidentCase {
         let place = diagnosis
             .and_then(Diagnosis::place)
             .unwrap_or(&self.incident.service);
-        let of_place = Digest::of(format!("{} {place}", self.incident.agent).as_bytes()).0;
+        let of_place = cause_of_place(self.incident.agent, place);
         // A broken Gateway explains lost or failed requests behind it, but no crash.
         let of_harm = self.has_only_measured_harm().then(|| cause_of_harm(place));
-        self.suspicion
-            .changes
-            .iter()
+        self.keys_of_change()
+            .into_iter()
+            .flatten()
             .cloned()
             .chain([of_place])
             .chain(of_harm)
@@ -187,16 +142,54 @@ impl IncidentCase {
             .max()
     }
 
+    /// Returns when another queue of the workload stalled, if that was long after the first. The
+    /// queues of one broker or exporter are one workload, and so have one incident.
+    fn later_queue_at(&self) -> Option<Timestamp> {
+        let stalls = self.incident.anomalies.iter().filter(|anomaly| {
+            WORK_UNDONE.contains(&anomaly.symptom)
+                && anomaly.object.is_some()
+                && !anomaly.is_harmless()
+        });
+        let first = stalls.clone().min_by_key(|stall| stall.onset)?;
+        let others = stalls.filter(|stall| stall.object != first.object);
+        let onsets = others.map(|stall| stall.onset);
+        onsets
+            .filter(|at| at.since_ms(first.onset) > SAME_STALL_MS)
+            .min()
+    }
+
     /// Returns the page with the incident's present severity and text.
     pub(crate) fn page(&self, now: Timestamp) -> ProblemPage {
-        let (incident, (lines, next)) = (&self.incident, self.lines(now));
+        self.page_of(self.record(), now).following(self.open_page())
+    }
+
+    /// Returns the page for its own record, or for that of a change which shows its diagnosis.
+    pub(crate) fn page_of(&self, mut record: IncidentRecord, now: Timestamp) -> ProblemPage {
+        record.quiet = None;
+        let (mut lines, next_step) = PageLines::at(&record, now);
+        // A suspension pages before the first diagnosis, and only a diagnosis has details.
+        if record.diagnosis.is_none() {
+            lines.add_playbook_notes(&self.playbook_notes());
+        }
         let action_severity = self.paging.action_severity;
-        let page = ProblemPage {
-            workload: incident.service.clone(),
-            incident: incident.id.clone(),
-            severity: self.severity(),
+        let action_severity = action_severity.filter(|_| self.is_announced_by_ledger());
+        let remedy = self
+            .diagnosis
+            .as_ref()
+            .and_then(|found| found.verdict.remedy());
+        let target = remedy.map_or(&self.incident.service, |(_, action)| &action.service);
+        let mut sources = record.sources();
+        if let Some(latest) = &self.update {
+            record.diagnosis = Some(latest.clone());
+            sources.extend(record.sources());
+        }
+        let incident = record.incident;
+        ProblemPage {
+            workload: incident.service,
+            incident: incident.id,
+            severity: incident.severity,
             summary: lines.paragraph(),
-            next_step: next.unwrap_or_else(|| "open the incident on the dashboard".to_owned()),
+            next_step,
             since: incident.onset,
             over_at: None,
             sent_by_agent: true,
@@ -204,19 +197,20 @@ impl IncidentCase {
             is_about_action: self.has_action_gone_wrong(),
             context: PageContext {
                 agent: Some(incident.agent),
-                workloads: incident.services.clone(),
-                action_severity: action_severity.filter(|_| self.is_announced_by_ledger()),
+                workloads: incident.services,
+                action_severity,
+                action_targets: action_severity.iter().map(|_| target.clone()).collect(),
                 is_masked: true,
                 is_offer: self.is_offer_open(),
                 has_suspension: self.playbooks.matches.suspension.is_some(),
                 lines: Some(Box::new(lines)),
+                sources: Some(sources),
                 causes: self.keys_of_cause(),
-                worsened_at: self.worsened_at,
-                cut_off_at: self.newest_intrusion_at(),
+                worsened_at: record.worsened_at,
+                cut_off_at: self.newest_intrusion_at().or_else(|| self.later_queue_at()),
                 is_security: self.is_about_security(),
                 ..PageContext::default()
             },
-        };
-        page.following(self.open_page())
+        }
     }
 }

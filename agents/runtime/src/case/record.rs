@@ -4,6 +4,7 @@ use super::IncidentCase;
 use picket_core::action::Action;
 use picket_core::case_decision::CaseDecision;
 use picket_core::decided::{Decided, Question};
+use picket_core::details::PlaybookNotes;
 use picket_core::diagnosis::Diagnosis;
 use picket_core::evidence::{Evidence, EvidenceSource};
 use picket_core::incident::Incident;
@@ -31,7 +32,21 @@ impl IncidentCase {
         diagnosis.details.blocker = self.blocker().filter(|_| self.request_decision().is_none());
         diagnosis.details.requested_entry = self.request.as_ref().map(|one| one.entry.clone());
         diagnosis.details.ended_alerts = self.playbooks.ended_alerts.clone();
+        diagnosis.details.playbook_notes = self.playbook_notes();
+        diagnosis.details.has_later_cut_off = self.paging.has_later_cut_off;
+        diagnosis.details.down_since = self.down_since.filter(|_| self.is_open());
+        let latest = self.update.as_ref().filter(|_| self.is_open());
+        diagnosis.details.latest = latest.cloned().map(Box::new);
+        // A diagnosis from before a restart may have stood for a whole change.
+        diagnosis.details.same_change.clear();
         Some(diagnosis)
+    }
+
+    pub(super) fn playbook_notes(&self) -> PlaybookNotes {
+        PlaybookNotes {
+            suspension: self.playbooks.matches.suspension.clone(),
+            missing_labels: self.playbooks.matches.missing_labels.clone(),
+        }
     }
 
     pub(crate) fn record(&self) -> IncidentRecord {
@@ -60,7 +75,7 @@ impl IncidentCase {
         .with_decision(self.shown_decision())
     }
 
-    pub(super) fn shown_decision(&self) -> Option<CaseDecision> {
+    fn shown_decision(&self) -> Option<CaseDecision> {
         let special = self.repetition().or_else(|| self.request_decision());
         special.or_else(|| self.decision.clone())
     }

@@ -27,6 +27,7 @@ impl IncidentCase {
         if let Some(trouble) = &mut self.paging.trouble {
             trouble.since = now;
         }
+        self.suspicion.changes.clear();
         self.forget_deny_rules();
         self.hide_request();
         // The symptoms had gone, so these are no remains of the fault that a request repaired.

@@ -68,11 +68,12 @@ impl IncidentCase {
                 .history
                 .first()
                 .is_some_and(|(at, _)| *at >= incident.onset);
+        let is_named = entry.proposal.incident == *self.shown_id();
         let is_new = entry.proposal.is_requested()
             && !entry.is_only_suggested()
             && entry.parent.is_none()
             && entry.state != EntryState::Denied
-            && (entry.proposal.incident == incident.id || is_during);
+            && (is_named || is_during);
         if !is_followed && !is_new {
             return false;
         }

@@ -21,7 +21,8 @@ pub(crate) struct Suspicion {
     pub suspects: Vec<Suspect>,
     /// Identify the change of the first suspect.
     pub changes: BTreeSet<String>,
-    dropped_at: Option<Timestamp>,
+    /// Set while the observer suspects none of them.
+    pub dropped_at: Option<Timestamp>,
     /// Whether the latest diagnosis found no recent symptom.
     pub has_faded: bool,
 }

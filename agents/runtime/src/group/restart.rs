@@ -52,6 +52,8 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine> AgentGr
         for agent in &mut self.agents {
             let cases = &mut agent.cases;
             cases.retain(|_, case| names.contains(&case.incident.service.cluster));
+            let changes = &mut agent.changes;
+            changes.retain(|_, change| names.contains(&change.cluster));
         }
         let profiles: Vec<_> = self.agents.iter().map(|a| a.profile.clone()).collect();
         let mut settings = self.settings.clone();
@@ -76,7 +78,8 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine> AgentGr
         *self = Self::with_outbox(members, settings, self.outbox.clone(), nonce);
     }
 
-    /// Writes the incidents, pages and post-mortems again. The next steps write the findings.
+    /// Writes the incidents, pages and post-mortems again. The next steps write the findings, and
+    /// the records of changes that broke several workloads.
     ///
     /// # Errors
     /// Returns an error if the bus is unavailable. The caller can call this again.
@@ -85,14 +88,24 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine> AgentGr
             view.findings.forget_published();
             view.requests.forget_published();
         }
-        for agent in &self.agents {
+        for agent in &mut self.agents {
+            let bus = &agent.ports.bus;
             for (id, case) in &agent.cases {
-                if let Some(page) = &case.paging.published {
-                    let topic = topics::INCIDENT_PAGE.at(id);
-                    topic.put(&agent.ports.bus, page).await?;
+                if let Some(change) = agent.changes.get_mut(case.shown_id()) {
+                    change.changed.insert(id.clone());
+                    continue;
                 }
-                let topic = topics::INCIDENT.at(id);
-                topic.put(&agent.ports.bus, &case.record()).await?;
+                if let Some(page) = &case.paging.published
+                    && case.united_in.is_none()
+                {
+                    topics::INCIDENT_PAGE.at(id).put(bus, page).await?;
+                }
+                topics::INCIDENT.at(id).put(bus, &case.own_record()).await?;
+            }
+            for (id, change) in &agent.changes {
+                if let Some(page) = &change.page {
+                    topics::INCIDENT_PAGE.at(id).put(bus, page).await?;
+                }
             }
         }
         // Each agent knows the post-mortems of all.

@@ -3,7 +3,6 @@
 
 use picket_adapters::work_report::failure_topic;
 use picket_coordinator::pki::ClusterIdentity;
-use picket_core::action::Digest;
 use picket_core::facts::ServiceFacts;
 use picket_core::ids::{ClusterName, Principal, ServiceId};
 use picket_core::incident::IncidentStatus;
@@ -97,13 +96,12 @@ pub fn may_write(who: &ClusterIdentity, topic: &str, value: &[u8]) -> bool {
     }
 }
 
-/// The id of such an incident comes from its workload, so it cannot replace any other.
+/// The id of such an incident comes from one of its workloads, so it cannot replace any other.
 fn is_observers_incident(cluster: &ClusterName, record: &IncidentRecord) -> bool {
     let incident = &record.incident;
-    let workload = Digest::of(incident.service.to_string().as_bytes());
-    let start = format!("{}{}-", IncidentRecord::API_ID_PREFIX, &workload.0[..12]);
+    let mut workloads = std::iter::once(&incident.service).chain(&incident.services);
     let mut named = record.named_services().into_iter();
-    incident.id.as_str().starts_with(&start)
+    workloads.any(|workload| record.is_named_after(workload))
         && incident.service.cluster == *cluster
         && named.all(|service| service.cluster == *cluster)
         && record.entry.is_none()
@@ -195,8 +193,7 @@ mod tests {
     fn observer_names_another_incident_only_when_it_resolves_its_own() {
         let stored = include_str!("../../../../tests/fixtures/stored/incident.json");
         let mut record: IncidentRecord = serde_json::from_str(stored).unwrap();
-        let workload = Digest::of(record.incident.service.to_string().as_bytes());
-        let id = format!("{}{}-1", IncidentRecord::API_ID_PREFIX, &workload.0[..12]);
+        let id = IncidentRecord::api_id_prefix(&record.incident.service) + "1";
         (record.incident.id, record.entry) = (id.into(), None);
         record.incident.merged_into = Some("inc-sre-east-1".into());
         for (status, is_accepted) in [

@@ -1,10 +1,11 @@
 //! The incident record that is published on the bus topic `incident.<id>`.
 
+use crate::action::Digest;
 use crate::case_decision::CaseDecision;
 use crate::change::Suspect;
 use crate::details::Details;
 use crate::diagnosis::Diagnosis;
-use crate::ids::{EntryId, IncidentId};
+use crate::ids::{EntryId, IncidentId, ServiceId};
 use crate::incident::{Incident, IncidentStatus};
 use crate::investigation::Investigation;
 use crate::pages::{Quiet, Trouble};
@@ -70,6 +71,20 @@ impl IncidentRecord {
     #[must_use]
     pub fn is_from_api(&self) -> bool {
         self.incident.id.as_str().starts_with(Self::API_ID_PREFIX)
+    }
+
+    /// Returns how the ids begin that an observer gives to the incidents of a workload.
+    #[must_use]
+    pub fn api_id_prefix(workload: &ServiceId) -> String {
+        let digest = Digest::of(workload.to_string().as_bytes());
+        format!("{}{}-", Self::API_ID_PREFIX, &digest.0[..12])
+    }
+
+    /// Returns true if an observer opened this incident for the workload.
+    #[must_use]
+    pub fn is_named_after(&self, workload: &ServiceId) -> bool {
+        let prefix = Self::api_id_prefix(workload);
+        self.incident.id.as_str().starts_with(&prefix)
     }
 
     /// Moves the times that lie in the future to `now`, if a clock that was ahead has written the

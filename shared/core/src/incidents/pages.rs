@@ -4,6 +4,7 @@
 
 mod delivery;
 mod due;
+mod lines;
 mod outbox;
 mod page_url;
 mod published;
@@ -20,7 +21,7 @@ pub use outbox::{Notice, Outbox};
 pub use page_url::PageUrlSender;
 pub use published::PublishedPages;
 pub use quiet::{Effort, Quiet, Situation, Stake, why_quiet};
-pub use same_change::keys_of_write;
+pub use same_change::{keys_of_helm_upgrade, keys_of_write};
 pub use trouble::{Sign, Trouble};
 pub use tuning::{Replayed, Tuning};
 
@@ -75,12 +76,21 @@ pub struct PageContext {
     pub agent: Option<AgentKind>,
     /// All workloads of an agent's incident.
     pub workloads: Vec<ServiceId>,
+    /// The workloads that one change has broken and that need a person. Each counts like `workload`.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub same_change: Vec<ServiceId>,
     /// True while the agent handles the incident, for example in a repair. The page stays open.
     pub is_handled: bool,
     /// True if it ended because its incident became part of another.
     pub is_merged: bool,
     /// The severity with which chat and PagerDuty hear of the incident's action.
     pub action_severity: Option<Severity>,
+    /// The workloads whose receivers hear of that action. If there is none, it is `workload`.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub action_targets: Vec<ServiceId>,
+    /// True while an agent is about to send its page to `mesh.page_url`, which this one would repeat.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub is_agents_turn: bool,
     /// True while an offer waits for a person.
     pub is_offer: bool,
     /// True if the page about a suspended playbook speaks for the incident at `mesh.page_url`.
@@ -100,8 +110,8 @@ pub struct PageContext {
     /// When the incident's severity last rose, which ends an earlier mute of it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub worsened_at: Option<Timestamp>,
-    /// When requests stopped reaching the workload's ready pods, or another security rule fired. That
-    /// is a fault of its own, so it pages also those who have an open page about the workload.
+    /// When requests stopped reaching the workload's ready pods, or another fault began in the same
+    /// incident. It pages also those who have an open page about the workload.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub cut_off_at: Option<Timestamp>,
     /// True for security events. They have an alert of their own, so that they neither hide another
@@ -126,6 +136,12 @@ pub const fn is_later_fault(at: Timestamp, earlier: Timestamp) -> bool {
 #[must_use]
 pub fn cause_of_harm(workload: &ServiceId) -> String {
     Digest::of(format!("harm {workload}").as_bytes()).0
+}
+
+/// Returns the entry of [`PageContext::causes`] for the workload in which an agent places a fault.
+#[must_use]
+pub fn cause_of_place(agent: AgentKind, place: &ServiceId) -> String {
+    Digest::of(format!("{agent} {place}").as_bytes()).0
 }
 
 impl ProblemPage {
@@ -169,7 +185,7 @@ impl ProblemPage {
     #[must_use]
     pub fn lines(&self) -> PageLines {
         let lines = self.context.lines.as_deref().cloned();
-        lines.unwrap_or_else(|| PageLines::new("it needs a person", &self.summary))
+        lines.unwrap_or_else(|| PageLines::of_summary(&self.summary))
     }
 
     /// Returns the workload, or the capped cluster, as a title names it.

@@ -52,6 +52,13 @@ pub struct Readings {
     /// The same as fields.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub api: Option<Box<ApiFacts>>,
+    /// The severity with which the observer would page for that. An agent's page has no less, or
+    /// the observer would page again.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub api_severity: Option<crate::severity::Severity>,
+    /// Since when the observer has seen it down, if it has served before.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub api_down_since: Option<Timestamp>,
     /// Set while the workload fails and the observer suspects a change.
     #[serde(flatten, with = "crate::cluster_problem::failure_keys")]
     pub failure: Option<Box<crate::cluster_problem::SuspectedFailure>>,

@@ -7,7 +7,7 @@ use picket_core::cluster_problem::{ClusterProblem, Impact};
 use picket_core::ids::{AgentKind, IncidentId, ServiceId};
 use picket_core::incident::{Incident, IncidentStatus};
 use picket_core::incident_record::IncidentRecord;
-use picket_core::pages::is_later_fault;
+use picket_core::pages::{is_later_fault, keys_of_write};
 use picket_core::severity::has_impact;
 use picket_core::time::Timestamp;
 use std::collections::{BTreeMap, BTreeSet};
@@ -20,6 +20,8 @@ const AFTERMATH_MS: i64 = 90_000;
 #[derive(Debug, Default)]
 pub(super) struct AgentIncidents {
     open: BTreeMap<IncidentId, IncidentRecord>,
+    /// The keys of the changes that each open incident blames.
+    changes: BTreeMap<IncidentId, BTreeSet<String>>,
     /// The end and the onset of the last incident about a failure of each workload.
     resolved: BTreeMap<ServiceId, (Timestamp, Timestamp)>,
 }
@@ -27,16 +29,25 @@ pub(super) struct AgentIncidents {
 impl AgentIncidents {
     pub fn record(&mut self, record: IncidentRecord) {
         let incident = &record.incident;
-        if incident.status == IncidentStatus::Open {
-            self.open.insert(incident.id.clone(), record);
-            return;
-        }
         let earlier = self.open.remove(&incident.id);
+        let is_open = incident.status == IncidentStatus::Open;
+        let has_ended = |workload: &&ServiceId| {
+            let was_over = earlier.as_ref().is_some_and(|was| is_over(was, workload));
+            (!is_open || is_over(&record, workload)) && !was_over
+        };
         if is_about_failure(&record) || earlier.as_ref().is_some_and(is_about_failure) {
-            for workload in workloads_in(&record) {
+            for workload in workloads_in(&record).filter(has_ended) {
                 let last = self.resolved.entry(workload.clone()).or_default();
                 *last = (incident.updated_at, incident.onset).max(*last);
             }
+        }
+        if is_open {
+            let blamed = record.blamed_suspects().filter(|blamed| !blamed.is_hinted);
+            let keys = blamed.flat_map(keys_of_write).collect();
+            self.changes.insert(incident.id.clone(), keys);
+            self.open.insert(incident.id.clone(), record);
+        } else {
+            self.changes.remove(&incident.id);
         }
     }
 
@@ -48,8 +59,8 @@ impl AgentIncidents {
 
     /// Returns the open incident that covers a problem, preferring one that needs a person. An
     /// incident about cost or security covers no failure of the same workload. An incident of
-    /// another workload covers it if both suspect the same change most. A workload that `is_cut_off`
-    /// has a fault of its own, which no older incident covers.
+    /// another workload covers it if the same change has caused both. A workload has a fault of its
+    /// own if it `is_cut_off` later, or if a later change breaks it amid another workload's incident.
     pub fn covering(
         &self,
         problem: &ClusterProblem,
@@ -60,18 +71,46 @@ impl AgentIncidents {
             let mut anomalies = record.incident.anomalies.iter();
             anomalies.any(|anomaly| Some(anomaly.symptom) == problem.symptom)
         };
-        let has_same_cause = |record: &&IncidentRecord| {
+        let blamed = best.filter(|best| !best.is_hinted);
+        let keys = blamed.map(keys_of_write).unwrap_or_default();
+        let has_same_object = |record: &IncidentRecord| {
             let both = best.zip(record.suspects.first());
             both.is_some_and(|(own, theirs)| own.change.object == theirs.change.object)
         };
+        let has_same_change = |record: &IncidentRecord| {
+            let theirs = self.changes.get(&record.incident.id);
+            theirs.is_some_and(|theirs| keys.iter().any(|key| theirs.contains(key)))
+        };
+        let began_before_change = |record: &IncidentRecord| {
+            best.is_some_and(|own| own.is_later_than(&record.incident, record.trouble.as_ref()))
+        };
+        let takes_change_back = |record: &IncidentRecord| {
+            let diagnosis = record.diagnosis.as_ref();
+            let remedy = diagnosis.and_then(|found| found.verdict.remedy());
+            remedy.is_some_and(|(_, action)| action.remediation.revert().is_some())
+                && has_same_object(record)
+        };
+        let has_same_cause = |record: &&IncidentRecord| {
+            // A like edit has a repair of its own, so it need not wait for this incident's.
+            let has_paged = record.needs_person_since.is_some();
+            (has_same_object(record) || (has_paged && has_same_change(record)))
+                && (takes_change_back(record) || !began_before_change(record))
+                // The page links to the incident, which the workload's team must be able to open.
+                && (problem.workload.namespace.is_empty()
+                    || workloads_in(record).any(|other| other.namespace == problem.workload.namespace))
+        };
         let is_earlier = |record: &IncidentRecord| {
-            let remedy = record
-                .diagnosis
-                .as_ref()
-                .and_then(|found| found.verdict.remedy());
-            let reverts = remedy.is_some_and(|(_, action)| action.remediation.revert().is_some());
+            let is_part = !record.details().same_change.is_empty() && has_same_change(record);
             is_later_fault(problem.since, record.incident.onset)
-                && !(reverts && has_same_cause(&record))
+                && !takes_change_back(record)
+                && !is_part
+        };
+        let has_own_change = |record: &IncidentRecord| {
+            blamed.is_some_and(|own| own.workload == problem.workload)
+                && record.incident.service != problem.workload
+                && began_before_change(record)
+                && !has_same_object(record)
+                && !has_same_change(record)
         };
         // A job has no requests, so an alert about it is about its runs.
         let is_job = matches!(problem.workload.kind(), Some("CronJob" | "Job"));
@@ -82,6 +121,7 @@ impl AgentIncidents {
                 is_about_failure(record) || has_symptom(record) || is_about_job(record)
             })
             .filter(|record| !is_only_slowed(&problem.workload, &record.incident))
+            .filter(|record| !has_own_change(record))
             .chain(self.open.values().filter(has_same_cause))
             .filter(|record| !(is_cut_off && is_earlier(record)))
             // The incident of one victim does not stand for what many workloads share.
@@ -126,16 +166,30 @@ impl AgentIncidents {
             })
     }
 
+    pub fn is_about(&self, workload: &ServiceId) -> bool {
+        self.about(workload).next().is_some()
+    }
+
     fn about(&self, workload: &ServiceId) -> impl Iterator<Item = &IncidentRecord> {
         let records = self.open.values();
-        records.filter(move |record| workloads_in(record).any(|one| one == workload))
+        records.filter(move |record| {
+            workloads_in(record).any(|one| one == workload) && !is_over(record, workload)
+        })
     }
 }
 
 /// A workload that no request reaches has no anomaly, so only the suspect names it.
 fn workloads_in(record: &IncidentRecord) -> impl Iterator<Item = &ServiceId> {
     let changed = record.suspects.first().map(|suspect| &suspect.workload);
-    record.incident.services.iter().chain(changed)
+    let broken = record.details().same_change.iter();
+    let broken = broken.map(|broken| &broken.workload);
+    record.incident.services.iter().chain(changed).chain(broken)
+}
+
+/// Returns true if the workload's part of an incident has ended, while others may go on.
+fn is_over(record: &IncidentRecord, workload: &ServiceId) -> bool {
+    let mut broken = record.details().same_change.iter();
+    broken.any(|broken| broken.is_over && broken.workload == *workload)
 }
 
 /// A shared cause that delays a workload does not explain what else is wrong with it.

@@ -1,10 +1,11 @@
 //! Writes the incident and the page of a problem.
 
-use super::is_cut_off;
-use picket_core::action::Digest;
+use super::situation::BACKSTOP_MS;
+use super::{ProblemIncidents, is_cut_off};
 use picket_core::anomaly::{Anomaly, DetectorKind, Direction};
 use picket_core::case_decision::CaseDecision;
-use picket_core::cluster_problem::{ClusterProblem, Impact};
+use picket_core::change::{Suspect, WayBack};
+use picket_core::cluster_problem::ClusterProblem;
 use picket_core::details::Details;
 use picket_core::diagnosis::{Abstention, Diagnosis, Verdict};
 use picket_core::evidence::{Evidence, EvidenceSource};
@@ -12,35 +13,55 @@ use picket_core::facts::ServiceFacts;
 use picket_core::ids::{AgentKind, IncidentId};
 use picket_core::incident::{Incident, IncidentStatus};
 use picket_core::incident_record::IncidentRecord;
-use picket_core::pages::{PageContext, ProblemPage, cause_of_harm, keys_of_write};
-use picket_core::severity::{Severity, assess_severity};
+use picket_core::pages::{PageContext, ProblemPage, cause_of_harm, cause_of_place, keys_of_write};
+use picket_core::severity::Severity;
 use picket_core::time::Timestamp;
 use picket_core::words::{PageLines, quote};
+use std::collections::BTreeSet;
 
-/// The criticality tier of a service that has none configured.
-const DEFAULT_TIER: u8 = 2;
 /// The anomaly score given to problems that the cluster's API reports directly.
 const API_ANOMALY_SCORE: f64 = 10.0;
 
-/// `is_outage` says whether something is down that has served.
-pub(super) fn severity_of(
-    problem: &ClusterProblem,
-    facts: Option<&ServiceFacts>,
-    is_outage: bool,
-) -> Severity {
-    let tier = facts.map_or(DEFAULT_TIER, |facts| facts.tier);
-    let by_impact = match (problem.impact, tier) {
-        (Impact::AtRisk, _) => Severity::Four,
-        (Impact::Down, 1) => Severity::One,
-        (Impact::Degraded, 1) => Severity::Two,
-        _ if is_outage => Severity::Two,
-        _ => Severity::Three,
+impl ProblemIncidents {
+    /// Returns the keys by which the problem's page shares a cause with others.
+    pub(super) fn causes_of(
+        &self,
+        problem: &ClusterProblem,
+        facts: Option<&ServiceFacts>,
+    ) -> BTreeSet<String> {
+        let workload = &problem.workload;
+        let unreached = is_cut_off(problem, facts).then_some(workload);
+        let victims = problem.affected.iter().chain(unreached);
+        let mut causes: BTreeSet<_> = victims.map(cause_of_harm).collect();
+        // Unlike a Gateway, a node also explains why a workload has no pods.
+        if workload.kind() == Some("Node") {
+            let victims = problem.affected.iter();
+            causes.extend(victims.map(|victim| cause_of_place(AgentKind::Sre, victim)));
+        }
+        if let Some(best) = self.suspects_of(workload).first()
+            && !best.is_hinted
+            && !self.has_earlier_fault(workload, best)
+            && !self
+                .covering(problem)
+                .is_some_and(|record| best.is_later_than(&record.incident, record.trouble.as_ref()))
+        {
+            causes.extend(keys_of_write(best));
+        }
+        causes
+    }
+}
+
+fn next_step(problem: &ClusterProblem, suspect: Option<&Suspect>) -> String {
+    // The problem of a drain names all its nodes.
+    let Some(suspect) = suspect.filter(|_| problem.workload.kind() != Some("Node")) else {
+        return problem.next_step.clone();
     };
-    let facts = ServiceFacts {
-        tier,
-        ..facts.cloned().unwrap_or_default()
-    };
-    by_impact.max(assess_severity(problem.symptom.as_slice(), 1, Some(&facts)))
+    match (&suspect.repeated_by, &suspect.way_back) {
+        (Some(_), _) | (None, WayBack::Command(_) | WayBack::ThroughOwner { .. }) => {
+            suspect.next_step(problem.since)
+        }
+        _ => format!("{}. {}", suspect.sentence(problem.since), problem.next_step),
+    }
 }
 
 fn summary_with_error(problem: &ClusterProblem) -> String {
@@ -60,11 +81,10 @@ pub(super) fn page_for_problem(
     now: Timestamp,
 ) -> ProblemPage {
     let shown = covering.unwrap_or(own);
-    let suspect = own.suspects.first();
-    let blamed = suspect.filter(|suspect| !suspect.is_hinted);
-    let cut_off_at = is_cut_off(problem, facts).then_some(problem.since);
-    let unreached = cut_off_at.map(|_| &problem.workload);
-    let victims = problem.affected.iter().chain(unreached).map(cause_of_harm);
+    // The workloads of one change lose their requests one after another.
+    let is_part = covering.is_some_and(|record| !record.details().same_change.is_empty());
+    let cut_off_at = (is_cut_off(problem, facts) && !is_part).then_some(problem.since);
+    let agent_paged_at = covering.and_then(|record| record.needs_person_since);
     // The agent's incident does not show this rise, so its mute must not cover it.
     let is_graver = own.incident.severity > shown.incident.severity;
     ProblemPage {
@@ -72,19 +92,15 @@ pub(super) fn page_for_problem(
         incident: shown.incident.id.clone(),
         severity: shown.incident.severity.max(own.incident.severity),
         summary: summary_with_error(problem),
-        next_step: suspect.map_or_else(
-            || problem.next_step.clone(),
-            |suspect| suspect.next_step(problem.since),
-        ),
+        next_step: next_step(problem, own.suspects.first()),
         since: problem.since,
         over_at: None,
-        sent_by_agent: covering.is_some_and(|record| record.needs_person_since.is_some()),
+        sent_by_agent: agent_paged_at.is_some(),
         has_recovered: false,
         is_about_action: false,
         context: PageContext {
-            causes: victims
-                .chain(blamed.into_iter().flat_map(keys_of_write))
-                .collect(),
+            is_agents_turn: !is_graver
+                && agent_paged_at.is_some_and(|at| now.since_ms(at).abs() < BACKSTOP_MS),
             worsened_at: is_graver.then_some(now).or(shown.worsened_at),
             cut_off_at,
             is_masked: true,
@@ -107,15 +123,7 @@ pub(super) fn incident_for_problem(
     now: Timestamp,
 ) -> IncidentRecord {
     let workload = problem.workload.clone();
-    let new_id = || {
-        format!(
-            "{}{}-{}",
-            IncidentRecord::API_ID_PREFIX,
-            &Digest::of(workload.to_string().as_bytes()).0[..12],
-            now.0
-        )
-        .into()
-    };
+    let new_id = || format!("{}{}", IncidentRecord::api_id_prefix(&workload), now.0).into();
     let id: IncidentId = known.map_or_else(new_id, |known| known.incident.id.clone());
     let opened_at = known.map_or(now, |known| known.incident.opened_at);
     let anomaly = |symptom| Anomaly {

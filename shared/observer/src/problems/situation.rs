@@ -17,7 +17,7 @@ const HANDOVER_MS: i64 = 30_000;
 /// Objects that are applied together disagree for a moment. No agent can say more about such a fault.
 const EDITS_SETTLE_MS: i64 = 20_000;
 /// The observer's deadlines end this much later than those of the agent that has the problem.
-const BACKSTOP_MS: i64 = 15_000;
+pub(super) const BACKSTOP_MS: i64 = 15_000;
 
 /// What the observer knows of a problem, apart from its incident.
 #[derive(Copy, Clone)]

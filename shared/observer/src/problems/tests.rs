@@ -1,6 +1,7 @@
 mod certificates;
 mod clocks;
 mod page_settings;
+mod same_change;
 
 use super::*;
 use crate::failures::tests::edited_service;

@@ -50,6 +50,27 @@ async fn a_page_starts_it_and_news_start_it_again_twice() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn the_same_repair_for_another_workload_of_the_change_is_no_news() {
+    let model = ScriptedModel::new(|_| conclusion(json!({ "offer": "useless" })));
+    let mut desk = desk_with(&[&model]);
+    let (first, _) = offering(Remediation::Rollback { to_revision: 3 });
+    desk.follow(&first).await;
+    for (remediation, calls) in [
+        (Remediation::Rollback { to_revision: 7 }, 1),
+        (Remediation::RolloutRestart, 2),
+    ] {
+        let (mut record, _) = offering(remediation);
+        record.incident.service = service_id("orders");
+        if let Verdict::Offer { action, .. } = &mut record.diagnosis.as_mut().unwrap().verdict {
+            action.service = service_id("orders");
+        }
+        record.add_part(&first, None);
+        desk.follow(&record).await;
+        assert_eq!(model.calls(), calls);
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn no_cause_or_an_invented_quotation_leaves_the_offer_alone() {
     let invented = json!([{ "step": 1, "text": "the disk is on fire" }]);
     for (fields, note) in [

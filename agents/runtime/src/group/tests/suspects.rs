@@ -4,6 +4,7 @@ mod intrusions;
 mod model_wait;
 mod paging;
 mod playbooks;
+mod same_change;
 mod steering;
 mod storm;
 

@@ -242,7 +242,7 @@ fn is_news(view: &Open<'_>, medium: Medium) -> bool {
     view.is_routed
         && !page.context.is_handled
         && match medium {
-            Medium::PageUrl(author) => view.need.is_by(author),
+            Medium::PageUrl(author) => view.need.is_by(author) && !page.context.is_agents_turn,
             Medium::Chat | Medium::PagerDuty => !view.hears_of_action,
         }
 }
@@ -318,10 +318,14 @@ impl<'a> Book<'a> {
     /// A team that gets the page only because its workloads suffer too mutes it by muting those.
     fn view<'n>(&self, need: &'n Need, mutes: Mutes<'_>, to: Recipient<'_>) -> Open<'n> {
         let page = &need.page;
-        let is_own = (to.is_routed)(need, &page.workload);
-        let suffering = need.affected.iter();
-        let mut places = Vec::from_iter(suffering.filter(|at| !is_own && (to.is_routed)(need, at)));
-        let is_routed = is_own || !places.is_empty();
+        let leads_here = |place: &&ServiceId| (to.is_routed)(need, place);
+        let broken = std::iter::once(&page.workload).chain(&page.context.same_change);
+        let mut places: Vec<_> = broken.filter(leads_here).collect();
+        let is_own = !places.is_empty();
+        if !is_own {
+            places.extend(need.affected.iter().filter(leads_here));
+        }
+        let is_routed = !places.is_empty();
         if places.is_empty() {
             places.push(&page.workload);
         }
@@ -346,9 +350,14 @@ impl<'a> Book<'a> {
         // The observer's page about an agent's incident says no more than the agent's offer.
         let of_agent = self.of_agents.get(&page.incident).copied();
         let hears_of_action = of_agent.is_some_and(|agents| {
+            let targets = match agents.page.context.action_targets.as_slice() {
+                [] => std::slice::from_ref(&agents.page.workload),
+                targets => targets,
+            };
+            // A team that only suffers gets no request for approval.
             agents.page.over_at.is_none()
                 && agents.page.context.action_severity >= Some(page.severity)
-                && (!need.is_observers || (to.is_routed)(agents, &agents.page.workload))
+                && targets.iter().any(|target| (to.is_routed)(agents, target))
         });
         Open {
             need,

@@ -384,6 +384,40 @@ fn an_offer_speaks_for_its_incident_until_that_is_graver() {
 }
 
 #[test]
+fn an_offer_speaks_only_to_the_team_that_can_approve_it() {
+    let mut offer = [need(0, "inc-1", 2, 0, false)];
+    let callee = need(2, "", 2, 0, false).page.workload;
+    offer[0].page.context.action_severity = Some(Severity::Two);
+    offer[0].affected = [callee.clone()].into();
+    for (targets, expected) in [(vec![], [0, 1]), (vec![callee], [1, 0])] {
+        offer[0].page.context.action_targets = targets;
+        let sent = |team| kinds(&offer, "none", Medium::Chat, team, &[]).len();
+        assert_eq!(["shop", "pay"].map(sent), expected);
+    }
+}
+
+#[test]
+fn the_mute_of_one_workload_hides_no_other_that_the_same_change_broke() {
+    let mut change = [need(0, "inc-1", 2, 0, false)];
+    change[0].page.context.same_change = vec![need(2, "", 2, 0, false).page.workload];
+    for (muted, expected) in [("shop", [1, 0, 1]), ("pay", [1, 1, 0]), ("*", [0, 0, 0])] {
+        let sent = |team| kinds(&change, muted, Medium::Chat, team, &[]).len();
+        assert_eq!(["", "shop", "pay"].map(sent), expected, "{muted}");
+    }
+}
+
+#[test]
+fn the_observer_leaves_page_url_to_an_agent_that_has_just_paged() {
+    let mut repeated = [need(0, "inc-1", 2, 0, true)];
+    for (is_agents_turn, count) in [(true, 0), (false, 1)] {
+        repeated[0].page.context.is_agents_turn = is_agents_turn;
+        let at_url = Medium::PageUrl(Author::Observer);
+        assert_eq!(kinds(&repeated, "none", at_url, "", &[]).len(), count);
+        assert_eq!(kinds(&repeated, "none", Medium::Chat, "", &[]).len(), 1);
+    }
+}
+
+#[test]
 fn a_new_outage_pages_although_a_lasting_incident_holds_the_alert_open() {
     let told = told_of(&need(0, "api-1", 1, 0, true));
     let needs = [need(0, "inc-1", 3, 0, false), need(0, "api-2", 1, 4, true)];

@@ -84,6 +84,28 @@ async fn agent_and_observer_page_once_and_the_observer_raises_alone() {
 }
 
 #[tokio::test]
+async fn the_agent_pages_with_the_observers_severity_and_so_only_once() {
+    let mut mesh = Mesh::sre(&asking());
+    let readings = Readings {
+        api_severity: Some(Severity::Two),
+        api_down_since: Some(CHANGED_AT),
+        ..left_to_person()
+    };
+    let record = mesh.run_until(200, &readings).await.unwrap();
+    let page = ProblemPage {
+        incident: record.incident.id,
+        ..observers_page(Severity::Two)
+    };
+    page.publish(&mesh.bus).await.unwrap();
+    forward(&mesh.bus, &mesh.pager).await;
+    let pages = mesh.pages();
+    assert!(
+        pages.len() == 1 && pages[0].starts_with("Sev-2 Down"),
+        "{pages:?}"
+    );
+}
+
+#[tokio::test]
 async fn pages_without_the_coordinator_and_proposes_when_it_returns() {
     let coordinator = &asking();
     let mut mesh = Mesh::sre(coordinator);
