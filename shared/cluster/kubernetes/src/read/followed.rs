@@ -417,6 +417,10 @@ impl ClusterReader for WatchingReader {
         suspects
     }
 
+    fn deleted_namespaces(&self, now: Timestamp) -> BTreeSet<String> {
+        lock_mirror(&self.mirror).history().deleted_namespaces(now)
+    }
+
     fn names(&self) -> Option<Vec<WorkloadNames>> {
         lock_mirror(&self.mirror).workload_names(self.lists.cluster())
     }
