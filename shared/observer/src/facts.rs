@@ -91,6 +91,7 @@ impl<B: Bus, C: Coordinator, R: ClusterReader> Observer<B, C, R> {
         for (id, mut facts, mut sizes) in read {
             sizes.api_evidence = self.problems.evidence_of(&id);
             sizes.api = self.problems.facts_of(&id);
+            self.problems.add_severity(&id, &mut sizes);
             sizes.failure = self.failures.of(&id).cloned().map(Box::new);
             facts.reverts = self.failures.reverts_of(&id);
             facts.shared_reverts = shared_reverts.remove(&id).unwrap_or_default();
