@@ -22,6 +22,7 @@ const UNREDACTED_KEYS: &[&str] = &[
     "pod",
     "peer",
     "about",
+    "offer",
     "quoted",
     "teams",
     "cluster",

@@ -15,6 +15,7 @@ use picket_core::pages::ProblemPage;
 use picket_core::readers::Reader;
 use picket_core::time::Timestamp;
 use picket_core::words::{PageLines, describe_failed_rule};
+use std::borrow::Cow;
 
 const NOT_READ: &str = "Picket could not read the incident in time, so this page has no details.";
 const NEXT_STEP: &str = "open the incident on the dashboard";
@@ -41,33 +42,18 @@ pub fn confine(
         // Only a route for the whole cluster gets its cap.
         MessageSubject::Problem(update) if update.step.page.is_cap() => {}
         MessageSubject::Problem(update) => {
-            let page = &mut update.step.page;
-            let affected = parties.into_iter().flat_map(|parties| &parties.affected);
-            let mut workloads = [&page.workload].into_iter().chain(affected);
-            let Some(own) = workloads.find(|workload| routes.shows(receiver, workload)) else {
+            let affected = parties.map_or(&[][..], |parties| &parties.affected);
+            let own = [&update.step.page.workload]
+                .into_iter()
+                .chain(affected)
+                .find(|workload| routes.shows(receiver, workload))
+                .cloned();
+            let Some(own) = own else {
                 return end_of_unknown_page(update);
             };
-            let own = own.clone();
             let reader = routes.reader(receiver, &own);
-            if reader.reads_whole_incidents(&own.cluster) {
-                return subject;
-            }
-            let sources = page.context.sources.as_ref();
-            if page.workload == own && sources.is_some_and(|all| reader.reads_all(all)) {
-                hide_other_workloads(page, &reader, record);
-                return subject;
-            }
-            let shown = record.and_then(|record| record.shown_to(&reader));
-            let mut shown = shown.map(std::borrow::Cow::into_owned);
-            if let Some(shown) = &mut shown {
-                name_receivers(shown, page, routes, surroundings);
-            }
-            // The page of another team's workload may end while this one still suffers.
-            if page.workload != own {
-                page.has_recovered &= parties.is_some_and(|parties| parties.has_recovered);
-            }
-            page.workload = own;
-            reword_page(page, shown.as_ref(), now);
+            let page = &mut update.step.page;
+            confine_page(page, &own, &reader, routes, surroundings, now);
         }
         // A receiver gets a conclusion whole or not at all.
         MessageSubject::Conclusion(update) => {
@@ -76,6 +62,37 @@ pub fn confine(
         MessageSubject::Gone(_) | MessageSubject::Part(_) | MessageSubject::Notice(_) => {}
     }
     subject
+}
+
+/// `own` is the workload for which the reader gets the page.
+fn confine_page(
+    page: &mut ProblemPage,
+    own: &ServiceId,
+    reader: &Reader<'_>,
+    routes: &Routes,
+    surroundings: &Surroundings,
+    now: Timestamp,
+) {
+    if reader.reads_whole_incidents(&own.cluster) {
+        return;
+    }
+    let parties = surroundings.incidents.get(&page.incident);
+    let record = parties.and_then(|parties| parties.record.as_deref());
+    let sources = page.context.sources.as_ref();
+    if page.workload == *own && sources.is_some_and(|all| reader.reads_all(all)) {
+        return hide_other_workloads(page, reader, record);
+    }
+    let shown = record.and_then(|record| record.shown_to(reader));
+    let mut shown = shown.map(Cow::into_owned);
+    if let Some(shown) = &mut shown {
+        name_receivers(shown, page, routes, surroundings);
+    }
+    // The page of another team's workload may end while this one still suffers.
+    if page.workload != *own {
+        page.has_recovered &= parties.is_some_and(|parties| parties.has_recovered);
+    }
+    page.workload.clone_from(own);
+    reword_page(page, shown.as_ref(), now);
 }
 
 /// The routes have changed since the page, or its incident is no longer known.

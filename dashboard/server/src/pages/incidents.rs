@@ -238,7 +238,7 @@ pub async fn story(caller: &Caller, view: &View, id: &str) -> Option<Story> {
 fn describe(
     view: &View,
     record: &IncidentRecord,
-    mut parts: IncidentParts,
+    parts: IncidentParts,
     entries: &[LedgerEntry],
     mut notice: String,
 ) -> Option<IncidentDetail> {
