@@ -90,7 +90,8 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine> AgentGr
             result = result.and(match accepted {
                 Some(accepted) => {
                     let acceptance = Acceptance::new(&case.incident, accepted.by, accepted.why);
-                    Self::end_accepted_case(agent, view, &acceptance, now).await
+                    Self::end_accepted_case(agent, view, &acceptance.incident, &acceptance, now)
+                        .await
                 }
                 None => match view.accept(&case.incident, now) {
                     Some(event) => agent.handle_event(event, view, now).await,
