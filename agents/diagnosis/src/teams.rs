@@ -1,5 +1,6 @@
 //! Adds what is needed to show each team its part of a diagnosis.
 
+use picket_core::details::Details;
 use picket_core::diagnosis::Diagnosis;
 use picket_core::ids::ServiceId;
 use picket_core::incident::Incident;
@@ -7,9 +8,6 @@ use picket_core::ports::DiagnosisContext;
 use picket_core::readers::suspected_teams;
 use picket_core::redact::Redacted;
 use std::collections::BTreeSet;
-
-/// A record must fit into one message on the bus.
-const ERRORS_MAX: usize = 32;
 
 pub fn add_teams(diagnosis: &mut Diagnosis, incident: &Incident, context: &DiagnosisContext) {
     let place = diagnosis.place().unwrap_or(&incident.service).clone();
@@ -26,7 +24,7 @@ pub fn add_teams(diagnosis: &mut Diagnosis, incident: &Incident, context: &Diagn
         .map(|workload| workload.namespace.clone())
         .collect();
     for workload in &incident.services {
-        if details.errors_of_sufferers.len() < ERRORS_MAX
+        if details.errors_of_sufferers.len() < Details::ERRORS_OF_SUFFERERS_MAX
             && !told.contains(&workload.namespace)
             && let Some(error) = newest_error(workload, incident, context)
         {

@@ -4,6 +4,7 @@ use super::{Agent, StepInputs};
 use crate::case::has_blocker;
 use picket_core::action::Action;
 use picket_core::case_decision::CaseDecision;
+use picket_core::diagnosis::Diagnosis;
 use picket_core::ids::IncidentId;
 use picket_core::limits::{LimitRule, Violation};
 use picket_core::ports::{Bus, Coordinator, DiagnosticEngine, PortResult, SafetyPolicyEngine};
@@ -25,15 +26,21 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine> Agent<B
             if !case.is_open() || self.settings.replay {
                 continue;
             }
-            let (named, onset, before) = (
-                IncidentRef {
-                    id: case.shown_id().clone(),
-                    ..IncidentRef::from(&case.incident)
-                },
-                case.incident.onset,
-                case.blocker(),
-            );
-            if let Some(at) = status.steering.asked_again_at(&named, onset) {
+            let before = case.blocker();
+            // The team that owns the fault asks under the name of its own workload.
+            let place = case.diagnosis.as_ref().and_then(Diagnosis::place);
+            let asked = place
+                .into_iter()
+                .chain([&case.incident.service])
+                .filter_map(|service| {
+                    let named = IncidentRef {
+                        id: case.shown_id().clone(),
+                        service: service.clone(),
+                        agent: case.incident.agent,
+                    };
+                    status.steering.asked_again_at(&named, case.incident.onset)
+                });
+            if let Some(at) = asked.max() {
                 self.denials.forget_until(&case.incident, at);
                 case.ask_again(at, now);
             }

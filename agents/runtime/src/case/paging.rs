@@ -178,11 +178,7 @@ impl IncidentCase {
             .as_ref()
             .and_then(|found| found.verdict.remedy());
         let target = remedy.map_or(&self.incident.service, |(_, action)| &action.service);
-        let mut sources = record.sources();
-        if let Some(latest) = &self.update {
-            record.diagnosis = Some(latest.clone());
-            sources.extend(record.sources());
-        }
+        let sources = record.sources();
         let incident = record.incident;
         ProblemPage {
             workload: incident.service,

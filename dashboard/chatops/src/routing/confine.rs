@@ -18,7 +18,6 @@ use picket_core::words::{PageLines, describe_failed_rule};
 use std::borrow::Cow;
 
 const NOT_READ: &str = "Picket could not read the incident in time, so this page has no details.";
-const NEXT_STEP: &str = "open the incident on the dashboard";
 
 /// Returns the subject as the receiver may read it. `now` is the time on the mesh's clock.
 #[must_use]
@@ -126,18 +125,15 @@ fn reword_page(page: &mut ProblemPage, shown: Option<&IncidentRecord>, now: Time
     let (lines, next_step) = match shown {
         Some(record) => {
             page.workload.clone_from(&record.incident.service);
-            let (mut lines, next_step) = PageLines::of(record);
-            let outage = record
-                .incident
-                .outage()
-                .filter(|down| down.service == page.workload);
-            lines.down_min = outage.map(|down| (now.since_ms(down.onset) / 60_000).max(1));
-            (lines, next_step)
+            PageLines::at(record, now)
         }
-        None => (PageLines::new("it is part of an incident", NOT_READ), None),
+        None => (
+            PageLines::new("it is part of an incident", NOT_READ),
+            format!("picket incident show {}", page.incident),
+        ),
     };
     page.summary = lines.paragraph();
-    page.next_step = next_step.unwrap_or_else(|| NEXT_STEP.to_owned());
+    page.next_step = next_step;
     page.context.lines = Some(Box::new(lines));
 }
 

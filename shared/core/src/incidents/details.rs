@@ -119,6 +119,9 @@ pub struct Details {
 }
 
 impl Details {
+    /// A record must fit into one message on the bus.
+    pub const ERRORS_OF_SUFFERERS_MAX: usize = 32;
+
     /// Returns the details of an author who sets every field that applies.
     #[must_use]
     pub fn filled() -> Self {
@@ -144,6 +147,25 @@ impl Details {
         let patterns = self.assessment.iter().flat_map(|found| &found.log_patterns);
         let logged = patterns.map(|(witness, pattern)| (witness, &pattern.text));
         self.errors().chain(logged)
+    }
+
+    /// Takes over what other teams need from the diagnosis of a workload that the same change broke.
+    pub fn add_teams_of(&mut self, part: &Self, workload: &ServiceId) {
+        for (witness, error) in part.errors() {
+            let is_known = self
+                .errors()
+                .any(|(known, _)| known.namespace == witness.namespace);
+            if !is_known && self.errors_of_sufferers.len() < Self::ERRORS_OF_SUFFERERS_MAX {
+                self.errors_of_sufferers
+                    .push((witness.clone(), error.clone()));
+            }
+        }
+        if let (Some(quoted), Some(theirs)) = (&mut self.quoted, &part.quoted) {
+            let elsewhere = theirs
+                .iter()
+                .filter(|other| other.namespace != workload.namespace);
+            quoted.extend(elsewhere.cloned());
+        }
     }
 
     /// Returns the workloads for which a step was ruled out.

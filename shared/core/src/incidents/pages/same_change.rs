@@ -132,6 +132,9 @@ impl IncidentRecord {
             is_over,
         };
         self.list_broken(broken, blamed);
+        if let Some(diagnosis) = &mut self.diagnosis {
+            diagnosis.details.add_teams_of(part.details(), workload);
+        }
         let (own, other) = (&mut self.incident, &part.incident);
         own.severity = own.severity.max(other.severity);
         own.onset = own.onset.min(other.onset);

@@ -40,6 +40,10 @@ impl View<'_> {
         let details = &mut shown.details;
         details.decided.retain(|rule| self.reads(&rule.workload));
         details.quoted = Some(BTreeSet::new());
+        details.latest = self.whole.with_latest_diagnosis().and_then(|record| {
+            let view = View::new(&record, self.reader, self.own.clone());
+            view.record().diagnosis.map(Box::new)
+        });
         if let Some(assessment) = &mut details.assessment {
             assessment.parties.retain(|workload| self.reads(workload));
         }
@@ -61,6 +65,12 @@ impl View<'_> {
         details
             .same_change
             .retain(|broken| self.reads(&broken.workload));
+        if self.own == record.incident.service {
+            details.ended_alerts.clone_from(&whole.ended_alerts);
+            details.playbook_notes.clone_from(&whole.playbook_notes);
+            details.down_since = whole.down_since;
+            details.has_later_cut_off = whole.has_later_cut_off;
+        }
         let mut errors = whole.errors().filter(|(witness, _)| self.reads(witness));
         details.new_error = errors
             .next()
@@ -155,9 +165,6 @@ impl View<'_> {
             fault: None,
             harmed: self.harmed_workloads(),
         }));
-        if self.own == self.whole.incident.service {
-            details.ended_alerts.clone_from(&known.ended_alerts);
-        }
         let place = whole.place().unwrap_or(&self.whole.incident.service);
         if self.reads(place) {
             details.next_command.clone_from(&known.next_command);

@@ -60,6 +60,7 @@ impl Incident {
         let mut teams = at_fault(self, diagnosis, blamed_suspect(self, diagnosis, suspects));
         teams.push(self.service.clone());
         teams.extend(self.services.iter().cloned());
+        teams.extend(suspects.first().map(|suspect| suspect.workload.clone()));
         let mut namespaces = BTreeSet::new();
         teams.retain(|workload| namespaces.insert(workload.namespace.clone()));
         teams
@@ -129,6 +130,12 @@ impl IncidentRecord {
         let mut workloads = vec![incident.service.clone()];
         workloads.extend(self.paged_workloads());
         workloads.extend(incident.services.iter().cloned());
+        // The observer's page about that workload names this incident.
+        workloads.extend(
+            self.suspects
+                .first()
+                .map(|suspect| suspect.workload.clone()),
+        );
         let earlier = self.trouble.iter().flat_map(|trouble| &trouble.teams);
         workloads.extend(earlier.cloned());
         workloads
@@ -227,7 +234,18 @@ impl IncidentRecord {
             }
         }
         sources.extend(others.into_iter().cloned());
+        sources.extend(self.with_latest_diagnosis().iter().flat_map(Self::sources));
         sources
+    }
+
+    /// Returns the record with the diagnosis that has followed Picket's action, if there is one.
+    pub(super) fn with_latest_diagnosis(&self) -> Option<Self> {
+        let mut latest = self.details().latest.as_deref()?.clone();
+        latest.details.latest = None;
+        Some(Self {
+            diagnosis: Some(latest),
+            ..self.clone()
+        })
     }
 
     /// Returns every service that it names.
