@@ -13,6 +13,8 @@ use picket_inventory::{Kind, ProblemSubject};
 /// Time after which a Service without endpoints, or a failing autoscaler, counts as a problem.
 /// Endpoints follow their pods within seconds, but a new Service or autoscaler needs longer.
 const NEW_OBJECT_GRACE_MS: i64 = 2 * 60_000;
+/// A StatefulSet gives each pod this label, by which a Service can select one member.
+const POD_NAME_LABEL: &str = "statefulset.kubernetes.io/pod-name";
 
 /// A finding on an object that workloads depend on. If a workload behind it has a problem, the finding
 /// becomes evidence for that problem.
@@ -71,11 +73,15 @@ fn no_endpoints_symptom(
         let selected = controllers
             .range((key.0.clone(), String::new())..)
             .take_while(|(at, _)| at.0 == key.0)
-            .filter(|(_, controller)| {
-                service
-                    .selector
-                    .iter()
-                    .all(|(name, value)| controller.template_labels.get(name) == Some(value))
+            .filter(|((_, workload), controller)| {
+                service.selector.iter().all(|(name, value)| {
+                    let is_member = kind == Kind::StatefulSet
+                        && name == POD_NAME_LABEL
+                        && value
+                            .rsplit_once('-')
+                            .is_some_and(|(set, _)| set == workload);
+                    is_member || controller.template_labels.get(name) == Some(value)
+                })
             });
         of.extend(selected.map(|(at, _)| ProblemSubject::new(kind.as_str(), at)));
     }

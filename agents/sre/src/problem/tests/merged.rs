@@ -22,6 +22,20 @@ fn a_service_without_endpoints_is_evidence_for_its_workload() {
 }
 
 #[test]
+fn the_service_of_an_absent_member_belongs_to_its_stateful_set() {
+    for (member, headline) in [("db-0", ""), ("other-0", "member NoEndpoints AtRisk")] {
+        let mut cluster = TestCluster::new();
+        cluster.put(Kind::StatefulSet, &object("db", json!({"replicas": 1})));
+        let selector = json!({"statefulset.kubernetes.io/pod-name": member});
+        cluster.put(
+            Kind::Service,
+            &object("member", json!({ "selector": selector })),
+        );
+        assert_eq!(cluster.headlines(), headline);
+    }
+}
+
+#[test]
 fn failed_node_is_reported_as_one_problem() {
     let mut cluster = TestCluster::with_cart(&[unready_pod_status("cart", &running(3600))]);
     cluster.put(
