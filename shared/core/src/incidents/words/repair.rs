@@ -134,10 +134,17 @@ pub fn describe_decision(record: &IncidentRecord) -> Option<String> {
             why: Abstention::SelfHealing { .. } | Abstention::AwaitingOpinion
         })
     );
+    // After its repair has helped, an agent diagnoses again only if the symptoms return.
+    let details = reading.details;
+    let has_relapsed =
+        details.latest.is_some() && details.requested_entry.is_none() && !reading.is_past;
     Some(one_line(&match &decision {
         _ if let Some(blocker) = reading.blocker() => format!("Not offered: {blocker}"),
         D::Abstained(_) if waits && !reading.is_over => "Waiting".to_owned(),
         D::Abstained(_) | D::LeftToPerson(_) => "No repair".to_owned(),
+        D::Fixed(_) if has_relapsed => {
+            "Repaired at first, but the symptoms have returned".to_owned()
+        }
         D::Fixed(why) => format!("Repaired: {why}"),
         D::DeniedByPerson(action) => format!("A person denied this repair: {action}"),
         D::Answered(state) | D::Reached(state, None) => upper_first(describe_state(*state)),

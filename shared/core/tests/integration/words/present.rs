@@ -3,12 +3,13 @@
 use super::{assessed, read, record, samples};
 use picket_core::alert::{Alert, Annotations};
 use picket_core::anomaly::{DetectorKind, Symptom};
+use picket_core::case_decision::CaseDecision;
 use picket_core::diagnosis::Verdict;
 use picket_core::incident_record::IncidentRecord;
 use picket_core::mitigation::MITIGATION;
 use picket_core::pages::Quiet;
 use picket_core::time::Timestamp;
-use picket_core::words::{IncidentWords, PageLines, PagingWords};
+use picket_core::words::{IncidentWords, PageLines, PagingWords, describe_decision};
 
 #[test]
 fn the_crash_of_a_replaced_pod_is_past() {
@@ -34,6 +35,19 @@ fn the_crash_of_a_replaced_pod_is_past() {
         assert_eq!(words.explanation, "It exited with code 1.");
         assert!(words.pods.unwrap().starts_with("Earlier: "));
     }
+}
+
+#[test]
+fn a_repair_is_no_success_once_the_symptoms_are_back() {
+    let fixed = CaseDecision::Fixed("the pods are ready".to_owned());
+    let mut relapsed = record("crash_loop").with_decision(Some(fixed));
+    let diagnosis = relapsed.diagnosis.as_mut().unwrap();
+    diagnosis.details.latest = Some(Box::new(diagnosis.clone()));
+    assert!(
+        describe_decision(&relapsed)
+            .unwrap()
+            .ends_with("have returned")
+    );
 }
 
 #[test]
