@@ -206,9 +206,10 @@ impl ProblemIncidents {
             }
         }
         // An incident whose new pods still start keeps its place like any other.
-        let unlisted = self.open.values();
-        let unlisted = unlisted.filter(|known| !self.seen_at.contains_key(&known.incident.service));
-        judged.extend(unlisted.cloned().map(|mut record| {
+        let unlisted = self.open.iter();
+        let unlisted = unlisted.filter(|(workload, _)| !self.seen_at.contains_key(*workload));
+        judged.extend(unlisted.map(|(_, known)| {
+            let mut record = known.clone();
             let mut others = record.details().same_change.iter();
             let is_starting = others.any(|broken| {
                 !is_healthy(&broken.workload) && !self.seen_at.contains_key(&broken.workload)

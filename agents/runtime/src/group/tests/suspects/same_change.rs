@@ -137,10 +137,13 @@ async fn another_fault_has_its_own_incident_and_page() {
         let mut mesh = mesh_after_script().await;
         let is_first = mesh.only_incident().await.incident.service == shop(name);
         mesh.report_workload(shop(name), &healthy()).await;
-        mesh.wait_until(300).await;
-        let readings = released(name, "command", 300);
+        mesh.wait_until(330).await;
+        let mut open = mesh.agents.cases().filter(|(_, case)| case.is_open());
+        assert!(!open.any(|(_, case)| case.incident.service == shop(name)));
+        drop(open);
+        let readings = released(name, "command", 330);
         mesh.report_workload(shop(name), &readings).await;
-        mesh.wait_until(400).await;
+        mesh.wait_until(430).await;
         assert_eq!(mesh.pages().len(), 2, "{name}: {:#?}", mesh.pages());
         assert!(mesh.pages()[1].contains(&format!("shop/{name}")));
         // The incident of the change has the id of its first workload.
