@@ -498,6 +498,7 @@ async fn an_answer_to_an_alert_says_nothing_about_another_team() {
     let ledger = service("east/pay-eu/ledger");
     record.incident.anomalies[0].service = service("east/shop/cart");
     record.incident.service = ledger.clone();
+    record.incident.services = vec![ledger.clone(), service("east/shop/cart")];
     if let Verdict::Cause { service, .. } = &mut record.diagnosis.as_mut().unwrap().verdict {
         *service = ledger;
     }

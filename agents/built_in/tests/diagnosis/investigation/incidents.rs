@@ -145,7 +145,12 @@ async fn a_namespace_that_the_model_reads_limits_the_readers_but_the_owner_gets_
         let mut desk = Desk::new(Arc::new(sources), &[&model]);
         let found = desk.follow(&paging(&unclear_scene())).await.unwrap();
         let has_read = to == "dependencies";
-        assert_eq!(model.has_read("goldbar"), has_read);
+        let second = model.requests.lock().unwrap().remove(1);
+        assert_eq!(all_shown_in(&second).contains("goldbar"), has_read);
+        assert!(
+            !model.has_read("goldbar"),
+            "the run for the owner has read it"
+        );
         assert_eq!(found.services.contains(&ledger), has_read);
         let of_owner = found.readable(|read| !read.contains(&ledger)).unwrap();
         assert!(of_owner.shown().conclusion.is_some());
