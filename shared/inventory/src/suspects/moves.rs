@@ -21,11 +21,11 @@ pub struct RouteMove {
 }
 
 impl Inventory {
-    /// Returns the moves since a time that were not taken back.
+    /// Returns the moves after a time that were not taken back.
     #[must_use]
     pub fn route_moves(&self, since: Timestamp) -> Vec<RouteMove> {
         let is_of_route = |change: &ObjectChange| {
-            change.at >= since && Kind::from_name(&change.object.kind).is_some_and(is_route)
+            change.at > since && Kind::from_name(&change.object.kind).is_some_and(is_route)
         };
         let changes = self.history.all_changes();
         let namespaces: BTreeSet<_> = changes
