@@ -202,7 +202,8 @@ pub fn due_steps(needs: &[Need], mutes: Mutes<'_>, to: Recipient<'_>, told: &[To
         if !is_news(view, to.medium) {
             continue;
         }
-        let is_known = |index: usize| book.told[index].covers(page);
+        let is_known =
+            |index: usize| book.told[index].covers(page) && !book.is_new_fault(index, page);
         let (index, step) = match known {
             Some(index) if is_known(index) => continue,
             Some(index) => (index, book.raise(index, page)),
@@ -439,6 +440,20 @@ impl<'a> Book<'a> {
         view.is_routed && !is_apart && is_same && began_in_time
     }
 
+    /// Returns true if the workload fails anew, while its record stays open only for the others that
+    /// one change has broken.
+    fn is_new_fault(&self, index: usize, page: &ProblemPage) -> bool {
+        let told = &self.told[index];
+        let has_moved_on = self.page_of(told).is_some_and(|own| {
+            let broken = &own.context.same_change;
+            own.workload != told.workload && !broken.is_empty() && !broken.contains(&told.workload)
+        });
+        has_moved_on
+            && told.workload == page.workload
+            && told.incident != page.incident
+            && is_later_fault(page.since, told.cut_off_at.unwrap_or(told.since))
+    }
+
     /// Returns the page that the author of the recorded one now has in its place.
     fn any_page(&self, told: &Told) -> Option<&'a ProblemPage> {
         if told.is_observers {
@@ -508,9 +523,13 @@ impl<'a> Book<'a> {
     }
 
     fn raise(&mut self, index: usize, page: &ProblemPage) -> Step {
+        let new_fault_at = self.is_new_fault(index, page).then_some(page.since);
         let told = &mut self.told[index];
         told.severity = told.severity.max(page.severity);
-        told.cut_off_at = told.cut_off_at.max(page.context.cut_off_at);
+        told.cut_off_at = told
+            .cut_off_at
+            .max(page.context.cut_off_at)
+            .max(new_fault_at);
         told.key += u32::from(self.medium != Medium::Chat);
         if self.medium != Medium::PagerDuty {
             told.oldest_open_key = told.key;

@@ -135,7 +135,6 @@ async fn one_incident_has_all_offers_and_lasts_until_the_last_recovery() {
 async fn another_fault_has_its_own_incident_and_page() {
     for name in ["cart", "db1", "db2"] {
         let mut mesh = mesh_after_script().await;
-        let is_first = mesh.only_incident().await.incident.service == shop(name);
         mesh.report_workload(shop(name), &healthy()).await;
         mesh.wait_until(330).await;
         let mut open = mesh.agents.cases().filter(|(_, case)| case.is_open());
@@ -146,8 +145,7 @@ async fn another_fault_has_its_own_incident_and_page() {
         mesh.wait_until(430).await;
         assert_eq!(mesh.pages().len(), 2, "{name}: {:#?}", mesh.pages());
         assert!(mesh.pages()[1].contains(&format!("shop/{name}")));
-        // The incident of the change has the id of its first workload.
-        assert!(is_first || mesh.incidents().await.len() == 2, "{name}");
+        assert_eq!(mesh.incidents().await.len(), 2, "{name}");
     }
 }
 
