@@ -13,7 +13,7 @@ use picket_core::decided::Rule;
 use picket_core::harm::{Degree, Harm, WORK_UNDONE};
 use picket_core::ids::ServiceId;
 use picket_core::incident::{ChangeKind, Incident};
-use picket_core::ports::DiagnosisContext;
+use picket_core::ports::{DiagnosisContext, Readings};
 use picket_core::severity::has_impact;
 
 /// Errors and latency count as recovering once they fall below this share of the last minute's
@@ -278,11 +278,14 @@ fn recent_requests(service: &ServiceId, context: &DiagnosisContext) -> Option<Re
 }
 
 /// Returns true if the service's latest requests went well. Its symptoms take longer to end.
-/// Without a ready pod, those requests are from before the fault.
 pub(crate) fn has_recovered(service: &ServiceId, context: &DiagnosisContext) -> bool {
-    let readings = context.readings.get(service);
-    let serving = readings.filter(|known| known.pods.is_none_or(|pods| pods.ready() > 0));
-    let clues = serving.and_then(|known| known.clues.as_ref());
+    context.readings.get(service).is_some_and(serves_well_now)
+}
+
+/// Without a ready pod, the latest requests are from before the fault.
+fn serves_well_now(readings: &Readings) -> bool {
+    let has_ready_pod = readings.pods.is_none_or(|pods| pods.ready() > 0);
+    let clues = readings.clues.as_ref().filter(|_| has_ready_pod);
     clues.is_some_and(|clues| {
         let recent = clues.recent();
         let is_fast = clues.usual_ms.is_some_and(|ms| recent.mean_ms() < 2.0 * ms);
@@ -489,4 +492,37 @@ pub fn impact_shares_and_recovery_thresholds(
         .into_iter()
         .chain(is_slow.then_some(latency))
         .collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use picket_core::clues::{Clues, PodRequests};
+    use picket_core::pods::WorkloadPods;
+
+    #[test]
+    fn good_requests_count_only_with_a_ready_pod() {
+        let pod = PodRequests {
+            recent: RequestCounts {
+                all: 30.0,
+                failed: 0.0,
+                total_ms: 600.0,
+            },
+            ..PodRequests::default()
+        };
+        for ready in [0, 1] {
+            let mut pods = WorkloadPods::default();
+            pods.current.ready = ready;
+            let readings = Readings {
+                pods: Some(pods),
+                clues: Some(Box::new(Clues {
+                    pods: vec![pod.clone()],
+                    usual_ms: Some(20.0),
+                    ..Clues::default()
+                })),
+                ..Readings::default()
+            };
+            assert_eq!(serves_well_now(&readings), ready > 0);
+        }
+    }
 }

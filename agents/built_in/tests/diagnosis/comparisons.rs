@@ -261,15 +261,6 @@ fn failed_authentication_after_a_changed_secret_gets_a_restart() {
 }
 
 #[test]
-fn requests_did_not_go_well_without_a_ready_pod() {
-    for (ready, went_well) in [(2, true), (0, false)] {
-        let scene = failing(800, &[pod("a", 0, WELL, WELL)]).with_pods("pricing", ready, None);
-        let found = format!("{:?}", scene.diagnose());
-        assert_eq!(found.contains("went well"), went_well, "{found}");
-    }
-}
-
-#[test]
 fn slowness_gets_no_remedy_if_it_is_slight_or_nothing_shows_its_cause() {
     let slow = |ms| {
         IncidentScene::new(800)
