@@ -15,6 +15,7 @@ use picket_core::outcome::Outcome;
 use picket_core::phase::{Phase, evaluate_promotion_gate};
 use picket_core::scope::Scope;
 use picket_core::suggested::Suggestions;
+use picket_core::words::IncidentWords;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Maximum number of external clients' leases that a status response lists. Every component reads
@@ -24,7 +25,7 @@ const WAITERS_SHOWN_MAX: usize = 100;
 /// It is no team's, and its name is part of commands and labels.
 const OWN_NAMESPACE: &str = "picket";
 const HIDDEN_DIAGNOSIS: &str =
-    "The diagnosis involves another team's workload. The dashboard shows your part of it.";
+    "The diagnosis involves another team's workload. `picket incident show` has your part of it.";
 
 impl State {
     fn open_breakers(&self) -> BTreeMap<ClusterName, BreakerView> {
@@ -262,7 +263,10 @@ impl State {
             });
             // Without the name, it would still tell that workload's errors and changes.
             if !entry.proposal.is_requested() && !mask.shows_text(&entry.proposal.sentence) {
-                HIDDEN_DIAGNOSIS.clone_into(&mut entry.proposal.sentence);
+                // An approver must still learn what the action costs.
+                let [_, cost, _] = IncidentWords::break_lines(&entry.proposal.sentence);
+                entry.proposal.sentence =
+                    IncidentWords::join_lines(HIDDEN_DIAGNOSIS, &mask.apply(cost), "");
             }
             let reasons = entry.proposal.approval_reasons.iter_mut();
             for text in reasons.filter_map(ApprovalReason::text_mut) {
