@@ -1,7 +1,9 @@
 //! Several teams on one hub: their policy, their freezes, and the incidents that they share.
 
 use crate::fake::teams::start_with_teams;
-use crate::fake::{RunningDashboard, scenes};
+use crate::fake::{RunningDashboard, samples, scenes};
+use picket_core::details::Details;
+use picket_core::ids::ServiceId;
 use picket_dashboard_api::incidents::IncidentDetail;
 use picket_dashboard_api::policy::{PolicyPage, Validation};
 use picket_dashboard_api::restrictions::{Restrictions, ServicePolicy};
@@ -161,5 +163,39 @@ async fn team_opens_a_shared_incident_and_sees_only_its_part() {
     ] {
         assert_eq!(running.user(user).get(&path).await.status, 404);
     }
+    running.shut_down().await;
+}
+
+#[tokio::test]
+async fn team_with_the_fault_owns_an_incident_that_begins_elsewhere() {
+    let running = start_with_teams().await;
+    let (admin, clerk) = (running.user("admin"), running.user("clerk"));
+    let record = samples::undiagnosed_incident("inc-9", "cart");
+    let mut record = samples::with_diagnosis(record, "Its last line is private.");
+    let caller = ServiceId::new("east", "treasury", "vault-ledger");
+    record.incident.services.insert(0, caller.clone());
+    record.incident.service = caller.clone();
+    let details = &mut record.diagnosis.as_mut().unwrap().details;
+    *details = Details::filled();
+    details.new_error = Some((caller, "private".into()));
+    running.publish_incident(&record).await;
+    running.mesh.record().await;
+
+    let link = routes::INCIDENT.of("inc-9");
+    let reply = clerk.wait_for(&link, "inc-9").await;
+    assert_lacks(&reply.text, &["private"]);
+    let own: IncidentDetail = reply.json();
+    assert!(own.can_judge && !own.is_part);
+    assert_eq!(own.incident.service, "east/shop/cart");
+    assert!(own.incident.diagnosis.unwrap().cause.is_some());
+    clerk.wait_for("/api/incidents?state=open", "inc-9").await;
+
+    let body = json!({ "request_id": "taken-001" });
+    clerk
+        .command(&routes::ACKNOWLEDGE.of("inc-9"), &body, 200)
+        .await;
+    admin
+        .wait_for(&link, r#""acknowledged_by":"user:clerk""#)
+        .await;
     running.shut_down().await;
 }

@@ -41,7 +41,13 @@ impl<'a> View<'a> {
             own,
             role: Role::Sufferer,
             is_whole: reader.reads_all(&whole.sources()),
-            shows_names: diagnosis.is_none_or(|diagnosis| diagnosis.details.quoted.is_some()),
+            shows_names: match diagnosis {
+                Some(diagnosis) => diagnosis.details.quoted.is_some(),
+                None => whole
+                    .trouble
+                    .iter()
+                    .any(|trouble| !trouble.teams.is_empty()),
+            },
         };
         let remedy = diagnosis.and_then(|diagnosis| diagnosis.verdict.remedy());
         let at_fault = whole.at_fault();
