@@ -44,7 +44,10 @@ fn first_node_without_data_founds_nothing_and_returns_under_a_new_id() {
     });
     nodes.start_node(3, "");
     let view = wait_for_group(&nodes, |ids| !ids.contains(&1));
-    assert_eq!(view["removed"], json!([1]));
+    // A membership takes effect before it is applied, and only then is the old id listed.
+    eventually_blocking("the old id is removed", || {
+        nodes.json("member ls")["removed"] == json!([1])
+    });
     let healed = voters(&view);
     assert_eq!(seat_of(healed[2]), 1);
 

@@ -135,7 +135,10 @@ async fn a_post_mortem_is_found_once_confirmed_and_only_by_those_who_see_its_inc
     let running = start_with_teams().await;
     let [shopper, viewer] = running.users(["shopper", "viewer"]);
     let mut record = samples::diagnosed_incident("inc-1", "cart", "");
-    record.diagnosis.as_mut().unwrap().evidence[0].text = "cart logs <img src=x>\n# ![a](b)".into();
+    let diagnosis = record.diagnosis.as_mut().unwrap();
+    diagnosis.evidence[0].text = "cart logs <img src=x>\n# ![a](b)".into();
+    diagnosis.evidence[0].about = Some(record.incident.service.clone());
+    diagnosis.details.quoted = Some(Default::default());
     let other = ServiceId::new("east", "treasury", "vault-ledger");
     record.incident.services.push(other);
     record.investigation = Some(Box::new(samples::investigation("the neighbour leaks")));
