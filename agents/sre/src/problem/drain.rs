@@ -78,18 +78,18 @@ impl<'a> ClosedNode<'a> {
 }
 
 /// Sets [`Problem::node`] of the workloads whose pods a drain has left without a node, and returns
-/// the problem of that node. Nodes that are drained together share the problem of the first.
-pub fn blame_drain(
+/// a problem for each drain. Nodes that are drained together share the problem of the first.
+pub fn blame_drains(
     relations: &Relations<'_>,
     problems: &mut BTreeMap<ProblemSubject, Problem>,
-) -> Option<Problem> {
-    let mut unscheduled: Vec<_> = problems
+) -> Vec<Problem> {
+    let unscheduled: Vec<_> = problems
         .values_mut()
         .filter(|problem| problem.reason == ProblemReason::FailedScheduling)
         .filter(|problem| problem.impact != Impact::AtRisk)
         .collect();
     if unscheduled.is_empty() {
-        return None;
+        return Vec::new();
     }
     let nodes = relations.inventory.nodes.iter();
     let closed: Vec<_> = nodes
@@ -101,31 +101,48 @@ pub fn blame_drain(
             )
         })
         .collect();
-    let (mut blamed, mut example) = (BTreeMap::new(), None);
-    unscheduled.retain(|problem| {
-        let Some((pod, nodes)) = nodes_lost_by(relations, problem, &closed) else {
-            return false;
-        };
-        example.get_or_insert(pod);
-        for node in nodes {
-            blamed.insert((node.since, &node.object.name), node);
+    let mut victims = Vec::new();
+    for problem in unscheduled {
+        if let Some((pod, nodes)) = nodes_lost_by(relations, problem, &closed) {
+            victims.push((problem, pod, nodes));
         }
-        true
-    });
-    let nodes: Vec<_> = blamed.into_values().collect();
-    let first = nodes.first()?;
-    for problem in &mut unscheduled {
-        problem.node = Some(first.object.name.clone());
     }
-    let since = unscheduled.iter().map(|problem| problem.since).min()?;
-    Some(Problem::new(
-        first.object.subject(),
-        ProblemReason::NodeDrained,
-        Impact::Degraded,
-        with_reason(describe(&nodes), obstacles_of(example?)),
-        advice(&nodes),
-        since,
-    ))
+    victims.sort_by_key(|(problem, ..)| problem.since);
+    let mut drains: Vec<Problem> = Vec::new();
+    // The page of an old drain must not stand for a new outage.
+    for together in victims.chunk_by_mut(|(earlier, ..), (later, ..)| {
+        later.since.since_ms(earlier.since) <= EVICTION_MS_MAX
+    }) {
+        let (since, example) = (together[0].0.since, together[0].1);
+        let mut nodes: Vec<_> = together
+            .iter()
+            .flat_map(|(.., nodes)| nodes.iter().copied())
+            .collect();
+        nodes.sort_by_key(|node| (node.since, node.object.name.clone()));
+        nodes.dedup_by_key(|node| node.object.name.clone());
+        let first = nodes
+            .iter()
+            .filter(|node| {
+                drains
+                    .iter()
+                    .all(|drain| drain.workload.name != node.object.name)
+            })
+            .min_by_key(|node| since.since_ms(node.since).abs() > EVICTION_MS_MAX);
+        // A node has one problem, so without another node these workloads keep their own.
+        let Some(first) = first else { continue };
+        for (problem, ..) in together {
+            problem.node = Some(first.object.name.clone());
+        }
+        drains.push(Problem::new(
+            first.object.subject(),
+            ProblemReason::NodeDrained,
+            Impact::Degraded,
+            with_reason(describe(&nodes), obstacles_of(example)),
+            advice(&nodes),
+            since,
+        ));
+    }
+    drains
 }
 
 /// Returns a pod of the workload that waits because of closed nodes, and those nodes.

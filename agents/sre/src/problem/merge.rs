@@ -92,7 +92,7 @@ pub fn find_all_problems(inventory: &Inventory, now: Timestamp) -> Vec<Problem> 
     }
     name_awaited_workloads(inventory, &mut of_workloads);
     let mut of_nodes: Vec<Problem> = node::find_node_problems(inventory, now).collect();
-    if let Some(drain) = drain::blame_drain(&relations, &mut of_workloads) {
+    for drain in drain::blame_drains(&relations, &mut of_workloads) {
         add_drain(drain, &mut of_nodes);
     }
     let mut problems: Vec<Problem> = of_nodes

@@ -47,11 +47,15 @@ fn cluster(seconds: i64) -> TestCluster {
 
 /// Replaces the first pod of a workload with one that has waited for 30 seconds.
 fn evict(cluster: &mut TestCluster, workload: &str, message: &str) {
+    evict_at(cluster, workload, message, 30);
+}
+
+fn evict_at(cluster: &mut TestCluster, workload: &str, message: &str, age_s: i64) {
     let set = format!("{workload}-5d4f8");
     cluster.remove(Kind::Pod, &format!("{set}-0"));
     let scheduled = json!({"type": "PodScheduled", "status": "False", "message": message});
     let status = json!({"phase": "Pending", "conditions": [scheduled]});
-    let pod = owned(&format!("{set}-new"), ("ReplicaSet", &set), 30, status);
+    let pod = owned(&format!("{set}-new"), ("ReplicaSet", &set), age_s, status);
     cluster.put(Kind::Pod, &pod);
 }
 
@@ -166,6 +170,26 @@ fn only_pods_that_lack_the_closed_node_count() {
         edit(&mut cluster);
         evict(&mut cluster, workload, message);
         assert_eq!(cluster.headlines(), headline, "case {index}");
+    }
+}
+
+#[test]
+fn an_old_drain_does_not_stand_for_a_later_outage() {
+    let cases: [(Edit, &str); 2] = [
+        (|c| cordon(c, "b"), "b NodeDrained Down"),
+        (|_| {}, "cart FailedScheduling Down"),
+    ];
+    for (edit, later) in cases {
+        let mut cluster = cluster(3000);
+        cordon(&mut cluster, "a");
+        evict_at(&mut cluster, "web", CORDONED, 2990);
+        cluster.0.history.set_time(NOW.plus_ms(-40_000));
+        edit(&mut cluster);
+        evict(&mut cluster, "cart", CORDONED);
+        assert_eq!(
+            cluster.headlines(),
+            format!("{later}a NodeDrained Degraded")
+        );
     }
 }
 
