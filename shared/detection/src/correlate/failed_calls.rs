@@ -264,6 +264,9 @@ mod tests {
         for error in [
             "FATAL: too many connections",
             "statement timeout",
+            "TemplateNotFound index.html",
+            "NOT_ALLOWED - vhost not found",
+            "kafka-3 connecting to the controller",
             "could not connect: password authentication failed",
         ] {
             assert_eq!(read(error), None, "{error}");

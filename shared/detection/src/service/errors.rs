@@ -11,7 +11,7 @@ const TEXT_CHARS_MAX: usize = 400;
 const PAUSE_MS: i64 = 10 * 60_000;
 
 /// What the resolvers of glibc, musl, Go, Java, Node.js, .NET, gRPC and nginx say, in lower case.
-const LOOKUP_PHRASES: [&str; 25] = [
+const LOOKUP_PHRASES: [&str; 26] = [
     "name resolution",
     "name or service not known",
     "could not translate host name",
@@ -28,12 +28,13 @@ const LOOKUP_PHRASES: [&str; 25] = [
     "could not be resolved",
     "could not resolve host",
     "name does not resolve",
-    "host not found",
+    "host not found in upstream",
+    "host not found (",
     "no address associated with hostname",
     "failed to lookup address",
     "bad address '",
-    "-3 connecting to",
-    "enotfound ",
+    "error -3 connecting to",
+    " enotfound ",
     "nxdomain",
     "unresolvedaddress",
     "unknown mysql server host",
