@@ -68,12 +68,16 @@ fn moves_in_step<'a>(past: &'a Past<'a>, step: usize) -> Vec<RouteMove> {
     if dropped.is_empty() {
         return Vec::new();
     }
-    let current = routes_in(now, namespace);
+    let (earlier, current) = (routes_in(before, namespace), routes_in(now, namespace));
     let moves = dropped.into_iter().filter_map(|rule| {
         let heirs = rule.heirs(&current);
         let has_moved = !heirs.is_empty()
             && heirs.iter().all(|heir| {
-                heir.service != rule.service && heir.backend_port(now, namespace).is_some()
+                // The requests of a lost rule fall to a wider one, whose Service does not expect them.
+                let is_catch_all = !rule.covers(heir) && earlier.contains(heir);
+                heir.service != rule.service
+                    && !is_catch_all
+                    && heir.backend_port(now, namespace).is_some()
             });
         let service = before.get(Kind::Service, namespace, rule.service);
         let left = selected(before, namespace, service).into_iter();

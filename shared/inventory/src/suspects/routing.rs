@@ -207,7 +207,7 @@ pub(super) struct Route<'a> {
 }
 
 impl Route<'_> {
-    fn covers(&self, other: &Route<'_>) -> bool {
+    pub fn covers(&self, other: &Route<'_>) -> bool {
         let rest = other.path.strip_prefix(self.path.trim_end_matches('/'));
         (self.host.is_empty() || self.host == other.host)
             && if self.is_exact {

@@ -323,6 +323,17 @@ fn a_route_may_move_only_to_ready_pods() {
 }
 
 #[test]
+fn a_route_whose_requests_fall_to_a_catch_all_has_not_moved() {
+    let mut cluster = shop(600);
+    let paths = json!([{"path": "/orders", "backend": {"service": {"name": "orders", "port": {"number": 80}}}}]);
+    let route = object("orders", json!({"rules": [{"http": {"paths": paths}}]}));
+    cluster.put(Kind::Ingress, &route);
+    cluster.0.history.set_time(NOW.plus_ms(-20_000));
+    cluster.remove(Kind::Ingress, "orders");
+    assert_eq!(cluster.0.route_moves(NOW.plus_ms(-60_000)), []);
+}
+
+#[test]
 fn a_route_that_came_after_the_deletion_has_never_worked() {
     let mut cluster = shop(5 * 3600);
     cluster.remove(Kind::Ingress, "web");
