@@ -130,7 +130,9 @@ impl ChangeIncident {
         context.has_suspension = parts.clone().all(|part| part.has_suspension);
         let open = cases.iter().filter(|case| case.is_open());
         context.causes = open.flat_map(|case| case.keys_of_cause()).collect();
-        context.cut_off_at = context.cut_off_at.max(self.other_fault_at(speaker));
+        let of_parts = parts.filter_map(|part| part.cut_off_at);
+        let later_fault_at = of_parts.chain(self.other_fault_at(speaker)).max();
+        context.cut_off_at = context.cut_off_at.max(later_fault_at);
         Some((record, Some(page.following(self.open_page()))))
     }
 }
@@ -352,4 +354,29 @@ async fn publish_change(
     }
     change.changed.clear();
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::samples::{anomaly, incident};
+    use picket_core::anomaly::Symptom;
+
+    #[test]
+    fn a_later_fault_of_any_case_reaches_the_page() {
+        let now = Timestamp(3_600_000);
+        let [first, mut second] = ["first", "second"].map(|id| {
+            let mut incident = incident(id);
+            incident.anomalies.push(anomaly(Symptom::CrashLoop, 3_600));
+            let mut case = IncidentCase::new(incident, now, now);
+            case.paging.published = Some(case.page(now));
+            case
+        });
+        let id = &first.incident.id;
+        second.united_in = Some(id.clone());
+        second.paging.published.as_mut().unwrap().context.cut_off_at = Some(now);
+        let mut change = ChangeIncident::new(&first.record(), BTreeSet::new(), None);
+        let (_, page) = change.describe(id, vec![&first, &second], now).unwrap();
+        assert_eq!(page.unwrap().context.cut_off_at, Some(now));
+    }
 }
