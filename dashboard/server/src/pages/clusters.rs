@@ -79,12 +79,20 @@ impl<'a> Nodes<'a> {
         Self { view, incidents }
     }
 
+    /// Another team's workload has no figures.
     pub fn node(&self, service: &ServiceId) -> Node {
+        let is_seen = sees_service(&self.view.access, service);
         let known = self.view.inventory.workloads.get(service);
         let pods = known
+            .filter(|_| is_seen)
             .and_then(|one| one.facts.as_ref())
             .map(|facts| (facts.ready, facts.desired));
-        let (incident, coverage) = (self.incidents.get(service), coverage_of(self.view, service));
+        let incident = self.incidents.get(service);
+        let coverage = if is_seen {
+            coverage_of(self.view, service)
+        } else {
+            ServiceCoverage::default()
+        };
         let state = match pods {
             Some((ready, desired)) if ready < desired => format!("{ready} of {desired} pods ready"),
             _ if incident.is_some() => "incident".to_owned(),
@@ -119,7 +127,7 @@ impl<'a> Nodes<'a> {
     }
 
     /// Returns these services in their order, with the present calls among them and the `recorded`
-    /// ones. The caller must see all of them.
+    /// ones. A call is shown to the teams at its ends.
     pub fn graph<'s>(
         &self,
         cluster: &ClusterName,
@@ -128,8 +136,11 @@ impl<'a> Nodes<'a> {
     ) -> Graph {
         let index: BTreeMap<&ServiceId, u32> = services.iter().copied().zip(0..).collect();
         let mut edges = BTreeMap::new();
-        let mut add = |caller: &ServiceId, callee: &ServiceId, call: Option<&CallEdge>| {
-            if let (Some(&caller), Some(&callee)) = (index.get(caller), index.get(callee)) {
+        let is_own = |end: &ServiceId| self.view.access.sees(&Target::service(end));
+        let mut add = |from: &ServiceId, to: &ServiceId, call: Option<&CallEdge>| {
+            if let (Some(&caller), Some(&callee)) = (index.get(from), index.get(to))
+                && (is_own(from) || is_own(to))
+            {
                 let edge = Edge {
                     caller,
                     callee,

@@ -175,17 +175,24 @@ async fn team_with_the_fault_owns_an_incident_that_begins_elsewhere() {
     let caller = ServiceId::new("east", "treasury", "vault-ledger");
     record.incident.services.insert(0, caller.clone());
     record.incident.service = caller.clone();
+    let call = (caller.clone(), samples::service_id("cart"));
+    record.incident.subgraph.push(call);
     let details = &mut record.diagnosis.as_mut().unwrap().details;
     *details = Details::filled();
     details.new_error = Some((caller, "private".into()));
     running.publish_incident(&record).await;
     running.mesh.record().await;
 
+    let services = routes::SERVICES.of("east");
+    admin.wait_for(&services, "vault-ledger").await;
     let link = routes::INCIDENT.of("inc-9");
     let reply = clerk.wait_for(&link, "inc-9").await;
     assert_lacks(&reply.text, &["private"]);
     let own: IncidentDetail = reply.json();
     assert!(own.can_judge && !own.is_part);
+    let mut nodes = own.graph.nodes.iter();
+    let neighbour = nodes.find(|node| node.namespace == "treasury").unwrap();
+    assert_eq!(neighbour.pods, None);
     assert_eq!(own.incident.service, "east/shop/cart");
     assert!(own.incident.diagnosis.unwrap().cause.is_some());
     clerk.wait_for("/api/incidents?state=open", "inc-9").await;
