@@ -80,8 +80,12 @@ pub fn shown_investigation<'a>(
     record: &IncidentRecord,
     published: &'a PublishedInvestigation,
 ) -> Option<&'a PublishedInvestigation> {
-    record.workload_of(&Reader::of_caller(access, record.incident.agent, sharing))?;
-    let reads = |read: &[ServiceId]| sharing == Sharing::Everything || sees_all(access, read);
+    let reader = Reader::of_caller(access, record.incident.agent, sharing);
+    record.workload_of(&reader)?;
+    // If the fault lies in a node, the model has read the platform's objects.
+    let reads = |read: &[ServiceId]| {
+        sharing == Sharing::Everything || (reader.reads(&read[0]) && reader.reads_all(read))
+    };
     let shown = published.readable(reads);
     shown.filter(|_| is_about(published, &record.incident))
 }

@@ -40,14 +40,14 @@ async fn find(
 }
 
 /// Narrows the caller to the incident's own team, which will read the confirmed text. A draft for
-/// an admin would quote other teams' logs and changes. Without teams, it hides nothing.
+/// an admin would quote other teams' logs and changes. Without such a team, it hides nothing.
 fn least_reader(mut caller: Caller, record: &IncidentRecord) -> Caller {
     let polled = caller.server.polled.borrow().clone();
     let has_teams = polled.roles.as_ref().is_none_or(|roles| {
         let mut bindings = roles.bindings.all.iter();
         bindings.any(|one| !one.scope.shows(&Target::mesh()))
     });
-    if has_teams {
+    if has_teams && record.owner().has_team() {
         let own = std::iter::once(record.owner());
         caller.access = Scope::of_namespaces(own, record.incident.agent)
             .access()

@@ -49,8 +49,15 @@ impl<'a> Reader<'a> {
     /// Returns a caller as the reader of this agent's incidents.
     #[must_use]
     pub fn of_caller(access: &'a Access, agent: AgentKind, sharing: Sharing) -> Self {
-        let reads =
-            move |workload: &ServiceId| access.sees(&Target::service(workload).of_agent(agent));
+        let reads = move |workload: &ServiceId| {
+            // A model that looks into a host or a node has the empty namespace, but not the cluster.
+            let target = if workload.namespace.is_empty() && workload.name.is_empty() {
+                Target::cluster(&workload.cluster)
+            } else {
+                Target::service(workload)
+            };
+            access.sees(&target.of_agent(agent))
+        };
         Self::new(reads, sharing)
     }
 

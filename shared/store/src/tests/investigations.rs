@@ -9,7 +9,7 @@ use crate::{
 };
 use picket_core::ids::ServiceId;
 use picket_core::investigation::{Conclusion, Investigation, PublishedInvestigation};
-use picket_core::readers::Sharing;
+use picket_core::readers::{Reader, Sharing};
 use picket_core::time::Timestamp;
 
 fn run(after_ms: i64, text: Option<&str>) -> Investigation {
@@ -91,6 +91,9 @@ fn an_investigation_needs_its_own_incident_and_a_reader_of_all_its_services() {
     let (both, shop) = (viewer_of(&[], &["shop", "bank"]), viewer_of(&[], &["shop"]));
     assert!(shown_investigation(&both, Sharing::OwnPart, &record, &found).is_some());
     assert!(shown_investigation(&shop, Sharing::OwnPart, &record, &found).is_none());
+    found.services[1] = ServiceId::new("east", "", "Node/worker-3");
+    found.services.reverse();
+    assert!(shown_investigation(&shop, Sharing::OwnPart, &record, &found).is_none());
     found.services.clear();
     assert!(shown_investigation(&both, Sharing::OwnPart, &record, &found).is_none());
 
@@ -98,4 +101,11 @@ fn an_investigation_needs_its_own_incident_and_a_reader_of_all_its_services() {
     let of_earlier = published(None);
     assert!(shown_investigation(&both, Sharing::OwnPart, &record, &of_earlier).is_none());
     assert_eq!(investigation_of(&record, Some(published(None))), None);
+}
+
+#[test]
+fn a_model_that_looks_into_a_host_reads_only_its_part_of_incidents() {
+    let (incident, model) = (sample_incident(1).incident, viewer_of(&[], &["", "shop"]));
+    let reader = Reader::of_caller(&model, incident.agent, Sharing::OwnPart);
+    assert!(!reader.reads_whole_incidents(&incident.service.cluster));
 }
