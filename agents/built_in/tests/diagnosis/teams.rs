@@ -4,6 +4,7 @@ use super::*;
 use picket_core::change::Suspect;
 use picket_core::clues::Clues;
 use picket_core::cluster_problem::{ApiFacts, SuspectedFailure};
+use picket_core::details::BlamedChange;
 use picket_core::incident_record::IncidentRecord;
 use picket_core::log_patterns::{LogPattern, NewLogPatterns};
 use picket_core::readers::{Reader, Sharing};
@@ -247,8 +248,8 @@ proptest! {
     }
 }
 
-#[test]
-fn a_full_store_tells_its_team_the_cause_and_its_client_whom_to_ask() {
+/// `cart` in `shop` fails, because `db` in `data` is full.
+fn full_store() -> IncidentRecord {
     let cart = Workload {
         symptom: Some(Symptom::ErrorRateHigh),
         error: Some(ERRORS[0]),
@@ -259,7 +260,12 @@ fn a_full_store_tells_its_team_the_cause_and_its_client_whom_to_ask() {
         is_full: true,
         ..Workload::default()
     };
-    let mut record = record_of(&[Workload::default(), cart, db, Workload::default()]).unwrap();
+    record_of(&[Workload::default(), cart, db, Workload::default()]).unwrap()
+}
+
+#[test]
+fn a_full_store_tells_its_team_the_cause_and_its_client_whom_to_ask() {
+    let mut record = full_store();
     record.needs_person_since = Some(record.incident.opened_at);
     assert_eq!(record.owner().to_string(), "east/data/db");
     assert_eq!(shown_to(&record, "search", Sharing::OwnPart), None);
@@ -283,5 +289,23 @@ fn a_full_store_tells_its_team_the_cause_and_its_client_whom_to_ask() {
     ] {
         let page = page_of(&shown_to(&record, team, Sharing::OwnPart).unwrap());
         assert!(texts.iter().all(|text| page.contains(text)), "{page}");
+    }
+}
+
+#[test]
+fn a_team_reads_its_change_that_broke_a_workload_elsewhere() {
+    let mut record = full_store();
+    let blamed = Suspect {
+        workload: record.incident.service.clone(),
+        ..suspect(&ServiceId::new("east", "search", "gateway"))
+    };
+    let details = &mut record.diagnosis.as_mut().unwrap().details;
+    details.blamed_change = Some(Box::new(BlamedChange::new(&blamed, String::new())));
+    record.suspects = vec![blamed];
+    for team in TEAMS {
+        let shown = shown_to(&record, team, Sharing::OwnPart).unwrap();
+        let has_change = shown.details().blamed_change.is_some();
+        assert_eq!(has_change, team == "search", "{team}");
+        assert_eq!(shown.suspects.len(), usize::from(has_change));
     }
 }

@@ -191,9 +191,11 @@ impl<'a> View<'a> {
         Some(shown)
     }
 
-    /// A change of the platform is shown to the team whose workload it has broken.
+    /// A change is shown to the team of its object. One of the platform is shown to the team whose
+    /// workload it has broken.
     pub fn suspect(&self, suspect: &Suspect) -> Option<Suspect> {
-        if !suspected_teams(suspect).all(|workload| self.reads(&workload)) {
+        let owner = suspected_teams(suspect).last()?;
+        if !self.reads(&owner) {
             return None;
         }
         let mut shown = suspect.clone();
@@ -201,7 +203,11 @@ impl<'a> View<'a> {
         // It describes the path to the failing workload, through that workload's objects.
         let broken = &self.whole.details().same_change;
         let is_failing = broken.iter().any(|one| one.workload == suspect.workload);
-        if !(is_failing || self.reads(&self.whole.incident.service)) {
+        let reads_workload = self.reads(&suspect.workload);
+        if !reads_workload {
+            shown.workload = owner;
+        }
+        if !(reads_workload && (is_failing || self.reads(&self.whole.incident.service))) {
             "It fits the failure of another team's workload".clone_into(&mut shown.why);
         }
         Some(shown)
