@@ -7,6 +7,7 @@ use picket_core::cluster_problem::{ApiFacts, SuspectedFailure};
 use picket_core::details::BlamedChange;
 use picket_core::incident_record::IncidentRecord;
 use picket_core::log_patterns::{LogPattern, NewLogPatterns};
+use picket_core::mitigation::MITIGATION;
 use picket_core::readers::{Reader, Sharing};
 use picket_core::store_state::{StoreState, StoreTrouble};
 use picket_core::wiring::{ClientJob, Wiring};
@@ -308,4 +309,23 @@ fn a_team_reads_its_change_that_broke_a_workload_elsewhere() {
         assert_eq!(has_change, team == "search", "{team}");
         assert_eq!(shown.suspects.len(), usize::from(has_change));
     }
+}
+
+#[test]
+fn the_team_with_the_fault_reads_nothing_of_its_clients_repair() {
+    let mut record = full_store();
+    let diagnosis = record.diagnosis.as_mut().unwrap();
+    diagnosis.verdict = Verdict::Offer {
+        cause: MITIGATION,
+        action: Action {
+            service: record.incident.service.clone(),
+            remediation: Remediation::RolloutRestart,
+        },
+        reasons: Vec::new(),
+    };
+    let assessment = diagnosis.details.assessment.as_mut().unwrap();
+    assessment.costs = vec![private("shop")];
+    assessment.why = Some(private("shop"));
+    let shown = json!(shown_to(&record, "data", Sharing::OwnPart).unwrap());
+    assert!(!shown.to_string().contains(&private("shop")), "{shown}");
 }

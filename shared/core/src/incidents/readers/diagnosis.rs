@@ -201,6 +201,11 @@ impl View<'_> {
             playbook: known.playbook.clone(),
             ..shown.details
         };
+        if !self.reads_repair() {
+            shown.details.needed_command = None;
+            shown.details.warnings.clear();
+            shown.details.playbook = None;
+        }
         shown
     }
 
@@ -261,8 +266,12 @@ impl View<'_> {
         let observed = shown.observed.iter();
         shown.observations = observed.map(|(text, _)| text.clone()).collect();
         shown.unchecked = self.reasons(&whole.unchecked);
-        if !self.reads_changes() {
+        if !(self.reads_changes() && self.reads_repair()) {
             shown.why = None;
+        }
+        if !self.reads_repair() {
+            shown.costs.clear();
+            shown.unchecked.clear();
         }
         if !(self.reads_changes() && self.reader.reads_all(self.whole.details().vetoed())) {
             shown.rejected.clear();

@@ -98,7 +98,7 @@ impl<'a> View<'a> {
         };
         if self.role == Role::Owner {
             shown.entry.clone_from(&whole.entry);
-            shown = shown.with_decision(self.decision());
+            shown = shown.with_decision(self.decision().filter(|_| self.reads_repair()));
         } else {
             let mut broken = shown.details().same_change.iter();
             let own = broken.find(|broken| broken.workload == self.own);
@@ -211,6 +211,13 @@ impl<'a> View<'a> {
             "It fits the failure of another team's workload".clone_into(&mut shown.why);
         }
         Some(shown)
+    }
+
+    /// Returns false if the repair changes another team's workload, wherever the fault lies.
+    pub fn reads_repair(&self) -> bool {
+        let diagnosis = self.whole.diagnosis.as_ref();
+        let remedy = diagnosis.and_then(|diagnosis| diagnosis.verdict.remedy());
+        remedy.is_none_or(|(_, action)| self.reads(&action.service))
     }
 
     /// Returns false if the reasoning may quote another team's change.
