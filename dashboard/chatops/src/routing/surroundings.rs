@@ -98,7 +98,9 @@ impl Surroundings {
             self.investigations
                 .retain(|id, _| self.incidents.contains_key(id));
         }
-        for run in found.earlier.iter_mut().chain([&mut found.investigation]) {
+        let of_owner = found.of_owner.iter_mut().map(|own| &mut own.investigation);
+        let runs = found.earlier.iter_mut().chain([&mut found.investigation]);
+        for run in runs.chain(of_owner) {
             run.steps = Vec::new();
             if let Some(second) = &mut run.second {
                 second.steps = Vec::new();
