@@ -13,7 +13,7 @@ struct Migration {
 /// The migrations in order. The first one creates version 1. Never change a released migration.
 /// Each kind of record has its own tables, so a new kind adds tables and does not change the
 /// others. Queries filter and sort by the columns; `body` holds the whole record as JSON.
-const MIGRATIONS: [Migration; 11] = [
+const MIGRATIONS: [Migration; 12] = [
     ADD_DECISIONS_AND_INCIDENTS,
     ADD_DOCUMENT_TABLES,
     ADD_HISTORY_TABLES,
@@ -25,6 +25,7 @@ const MIGRATIONS: [Migration; 11] = [
     ADD_INVESTIGATIONS,
     ADD_REPORT_TABLES,
     ADD_WORDS_OF_INCIDENTS,
+    ADD_INCIDENT_TEAMS,
 ];
 
 const ADD_DECISIONS_AND_INCIDENTS: Migration = Migration {
@@ -236,6 +237,19 @@ const ADD_WORDS_OF_INCIDENTS: Migration = Migration {
     down: "
         ALTER TABLE incident_summaries DROP COLUMN worded_by;
         ALTER TABLE incident_summaries DROP COLUMN words;",
+};
+
+const ADD_INCIDENT_TEAMS: Migration = Migration {
+    name: "further teams of incidents",
+    up: "
+        CREATE TABLE incident_teams (
+            opened_at BIGINT NOT NULL, id TEXT NOT NULL, team TEXT NOT NULL,
+            updated_at BIGINT NOT NULL, status TEXT NOT NULL, agent TEXT NOT NULL,
+            service TEXT NOT NULL, PRIMARY KEY (opened_at, id, team)
+        );
+        CREATE INDEX incident_teams_by_service ON incident_teams (service, opened_at);
+        CREATE INDEX incident_teams_by_namespace ON incident_teams (({namespace}), opened_at, id);",
+    down: "DROP TABLE incident_teams;",
 };
 
 /// The schema version that this program requires.

@@ -74,6 +74,10 @@ pub fn batch_rows(batch: &RecordBatch) -> Vec<TableRows> {
             incidents.iter().map(incident_row).collect(),
         ),
         (
+            &tables::INCIDENT_TEAMS,
+            incidents.iter().flat_map(team_rows).collect(),
+        ),
+        (
             &tables::INCIDENT_SUMMARIES,
             incidents.iter().map(summary_row).collect(),
         ),
@@ -132,9 +136,24 @@ fn incident_row(record: &IncidentRecord) -> Vec<Cell> {
         Cell::Number(incident.updated_at.0),
         variant_name(&incident.status),
         variant_name(&incident.agent),
-        text_cell(record.owner()),
+        text_cell(&incident.service),
         json_cell(record),
     ]
+}
+
+fn team_rows(record: &IncidentRecord) -> impl Iterator<Item = Vec<Cell>> {
+    let incident = &record.incident;
+    record.references().into_iter().skip(1).map(|team| {
+        vec![
+            Cell::Number(incident.opened_at.0),
+            text_cell(&incident.id),
+            text_cell(&team.service.namespace),
+            Cell::Number(incident.updated_at.0),
+            variant_name(&incident.status),
+            variant_name(&incident.agent),
+            text_cell(&team.service),
+        ]
+    })
 }
 
 fn decision_inputs_row(record: &IncidentRecord) -> Option<Vec<Cell>> {

@@ -37,9 +37,9 @@ pub fn restrict_curves(curves: &mut IncidentCurves, record: &IncidentRecord, rea
         curves.passages.clear();
     }
     let is_first = reader.reads(&record.incident.service);
-    curves.curves.retain(|curve| {
-        reader.reads(&curve.service) || (is_first && curve.service.namespace.is_empty())
-    });
+    curves
+        .curves
+        .retain(|curve| reader.reads(&curve.service) || (is_first && curve.service.is_outside()));
     // The label of a call names the callee, which the records of earlier releases hide.
     if record.details().quoted.is_none() {
         let mask = reader.mask(record.named_services());

@@ -76,6 +76,7 @@ pub async fn prune(
     older(&tables::INCIDENT_CURVES, "updated_at", keep.incidents_ms).await?;
     older(&tables::POD_EVIDENCE, "at", keep.incidents_ms).await?;
     older(&tables::INCIDENT_SUMMARIES, "updated_at", keep.incidents_ms).await?;
+    older(&tables::INCIDENT_TEAMS, "updated_at", keep.incidents_ms).await?;
     older(&tables::DELIVERIES, "at", keep.incidents_ms).await?;
     let commands = older(&tables::ACTIVITY, "at", keep.audit_ms).await?;
     let pruned = PrunedCounts {

@@ -82,6 +82,13 @@ pub const INCIDENTS: Table = Table::new(
     "id, opened_at, updated_at, status, agent, service, body",
 )
 .replaced_if("excluded.updated_at >= known.updated_at AND excluded.body <> known.body");
+/// Lists an incident for each namespace in it other than that of its first workload.
+pub const INCIDENT_TEAMS: Table = Table::new(
+    "incident_teams",
+    3,
+    "opened_at, id, team, updated_at, status, agent, service",
+)
+.replaced_if("excluded.updated_at >= known.updated_at");
 /// An agent that lost its findings reports them as new until it has read them from the store. That
 /// must not erase the age and the acceptance of a finding that still exists.
 pub const FINDINGS: Table = Table::new(
@@ -148,7 +155,7 @@ pub const INCIDENT_SUMMARIES: Table = Table::new(
 );
 
 /// All tables but the one of migrations. A test compares them with the schema.
-pub const TABLES: [Table; 25] = [
+pub const TABLES: [Table; 26] = [
     DECISIONS,
     DECISION_INPUTS,
     INCIDENTS,
@@ -176,4 +183,5 @@ pub const TABLES: [Table; 25] = [
     CONCLUSION_MARKS,
     DELIVERIES,
     INCIDENT_SUMMARIES,
+    INCIDENT_TEAMS,
 ];

@@ -41,7 +41,11 @@ impl<S: Store> StoreService<S> {
                         let sql = format!("DELETE FROM {table} WHERE updated_at > $1 AND id = $2");
                         Statement::new(sql, [Cell::Number(horizon.0), row[0].clone()])
                     };
-                    let names = [tables::INCIDENTS.name, tables::INCIDENT_SUMMARIES.name];
+                    let names = [
+                        tables::INCIDENTS.name,
+                        tables::INCIDENT_SUMMARIES.name,
+                        tables::INCIDENT_TEAMS.name,
+                    ];
                     self.store.run(names.map(delete).into()).await?;
                 }
             }

@@ -91,9 +91,6 @@ impl PageQuery {
     pub fn selects_incident(&self, record: &IncidentRecord) -> bool {
         let incident = &record.incident;
         let reader = Reader::of_caller(&self.access, incident.agent, Sharing::OwnPart);
-        let Some(own) = record.workload_of(&reader) else {
-            return false;
-        };
         let is_selected = |workload: &ServiceId| {
             reader.reads(workload)
                 && self.fits(&Target::service(workload).of_agent(incident.agent))
@@ -109,7 +106,10 @@ impl PageQuery {
                 .is_some_and(|shown| incident_matches_search(&shown, &self.search))
         };
         is_kind
-            && (is_selected(&own) || is_selected(record.owner()))
+            && record
+                .references()
+                .iter()
+                .any(|team| is_selected(&team.service))
             && incident.opened_at >= self.since
             && self
                 .severity
@@ -151,7 +151,16 @@ pub async fn list_incidents(
         // An incident has other words once the parts of other teams are left out.
         reads_bodies |= !query.search.is_empty();
     }
-    let mut scan = Scan::new(&[Source::INCIDENTS], conditions, query, reads_bodies);
+    let mut grants = query.access.grants.iter();
+    let is_by_team = !query.namespace.is_empty()
+        || query.workload.is_some()
+        || grants.any(|grant| !grant.scope.namespaces.is_empty());
+    let sources: &[Source] = if is_by_team {
+        &[Source::INCIDENTS, Source::INCIDENT_TEAMS]
+    } else {
+        &[Source::INCIDENTS]
+    };
+    let mut scan = Scan::new(sources, conditions, query, reads_bodies);
     while let Some(rows) = scan.next_rows(store).await? {
         for row in rows {
             scan.offer(row, |body| {

@@ -39,17 +39,28 @@ pub struct Source {
     table: &'static str,
     time: &'static str,
     id: &'static str,
+    /// False if it only lists the records of another source again.
+    has_bodies: bool,
 }
 
 impl Source {
     pub const DECISIONS: Self = Self::new("decisions", "made_at", "id");
     pub const INCIDENTS: Self = Self::new("incidents", "opened_at", "id");
+    pub const INCIDENT_TEAMS: Self = Self {
+        has_bodies: false,
+        ..Self::new("incident_teams", "opened_at", "id")
+    };
     pub const POST_MORTEMS: Self = Self::new("post_mortems", "opened_at", "incident");
     pub const AUDIT: Self = Self::new("audit", "at", "hash");
     pub const ACTIVITY: Self = Self::new("activity", "at", "id");
 
     const fn new(table: &'static str, time: &'static str, id: &'static str) -> Self {
-        Self { table, time, id }
+        Self {
+            table,
+            time,
+            id,
+            has_bodies: true,
+        }
     }
 }
 
@@ -260,10 +271,17 @@ impl<T> Scan<T> {
             None => vec![String::new()],
         };
         let mut branches = Vec::new();
-        for Source { table, time, id } in self.sources {
+        for Source {
+            table,
+            time,
+            id,
+            has_bodies,
+        } in self.sources
+        {
+            let distinct = if *has_bodies { "" } else { "DISTINCT " };
             branches.extend(drivers.iter().map(|driver| {
                 format!(
-                    "SELECT t, k FROM (SELECT {time} AS t, {id} AS k FROM {table}
+                    "SELECT t, k FROM (SELECT {distinct}{time} AS t, {id} AS k FROM {table}
                      WHERE {conditions}{time} BETWEEN {from} AND {before}
                         AND ({time} < {before} OR {id} < {last_id}){driver}
                      ORDER BY {time} DESC, {id} DESC {tail}) branch"
@@ -290,15 +308,20 @@ impl<T> Scan<T> {
     fn rows_statement(&self, limit: usize) -> Statement {
         let (mut parameters, tail) = (self.conditions.parameters.clone(), format!("LIMIT {limit}"));
         let branches = self.branches(&self.conditions.sql, &tail, &mut parameters);
-        let bodies = self.sources.iter().map(|Source { table, time, id }| {
-            format!("(SELECT body FROM {table} WHERE {id} = page.k AND {time} = page.t), ")
-        });
+        let tables = self.sources.iter().filter(|source| source.has_bodies);
+        let bodies = tables.map(
+            |Source {
+                 table, time, id, ..
+             }| {
+                format!("(SELECT body FROM {table} WHERE {id} = page.k AND {time} = page.t), ")
+            },
+        );
         let sql = format!(
             "SELECT t, k, COALESCE({}'') FROM (
                 SELECT t, k FROM ({}) merged ORDER BY t DESC, k DESC {tail}
              ) page ORDER BY t DESC, k DESC",
             bodies.collect::<String>(),
-            branches.join(" UNION ALL "),
+            branches.join(" UNION "),
         );
         Statement::new(sql, parameters.0)
     }

@@ -139,6 +139,11 @@ async fn search_continues_past_its_limit_and_misses_hidden_names<S: Store>(
     assert_eq!(everyone().await, (vec!["inc-0".to_owned()], 1));
     let team = read_all(owner, search(&["shop"]), ask).await;
     assert_eq!(team, (Vec::new(), 2));
+    for namespaces in [&["bank"][..], &["bank", "shop"]] {
+        let query = PageQuery::new(viewer_of(&[], namespaces), 200);
+        let (found, _) = read_all(owner, query, ask).await;
+        assert_eq!(found.iter().filter(|id| *id == "inc-0").count(), 1);
+    }
     let of_workload = PageQuery {
         workload: Some(rare),
         ..PageQuery::new(viewer_of(&[], &[]), 50)
