@@ -95,6 +95,12 @@ impl ServiceId {
         !matches!(self.namespace.as_str(), "" | "_")
     }
 
+    /// Returns true for what runs outside the cluster. Picket knows it only through its callers.
+    #[must_use]
+    pub fn is_outside(&self) -> bool {
+        self.namespace.is_empty() && self.kind() != Some("Node")
+    }
+
     #[must_use]
     pub fn is_data_source(&self) -> bool {
         self.namespace.is_empty() && self.kind() == Some("DataSource")

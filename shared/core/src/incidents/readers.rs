@@ -77,7 +77,7 @@ impl<'a> Reader<'a> {
     pub fn reads_all<'w>(&self, workloads: impl IntoIterator<Item = &'w ServiceId>) -> bool {
         workloads
             .into_iter()
-            .all(|workload| workload.namespace.is_empty() || self.reads(workload))
+            .all(|workload| workload.is_outside() || self.reads(workload))
     }
 
     /// Returns the mask for the reasons of the coordinator and the grader, which reach a record as

@@ -37,7 +37,7 @@ fn at_fault(
 ) -> Vec<ServiceId> {
     let place = diagnosis
         .and_then(Diagnosis::place)
-        .filter(|place| !place.namespace.is_empty());
+        .filter(|place| !place.is_outside());
     let mut workloads = vec![place.unwrap_or(&incident.service).clone()];
     if let Some(suspect) = blamed {
         let changed = changed_object(suspect);
@@ -118,7 +118,7 @@ impl IncidentRecord {
         let mut workloads = self.at_fault();
         workloads.push(incident.service.clone());
         workloads.extend(harmed.chain(broken).cloned());
-        workloads.retain(|workload| !workload.namespace.is_empty());
+        workloads.retain(|workload| !workload.is_outside());
         workloads
     }
 

@@ -65,8 +65,7 @@ impl<'a> View<'a> {
     /// itself, it belongs to all its callers.
     pub fn reads(&self, workload: &ServiceId) -> bool {
         let first = &self.whole.incident.service;
-        self.reader.reads(workload)
-            || (workload.namespace.is_empty() && self.reader.reads_all([first]))
+        self.reader.reads(workload) || (workload.is_outside() && self.reader.reads_all([first]))
     }
 
     pub fn record(&self) -> IncidentRecord {
