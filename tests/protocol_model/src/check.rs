@@ -1,10 +1,12 @@
 //! Searches all states of a configuration.
 
 use crate::invariant::Invariant;
+use crate::plan::PlanModel;
 use crate::rules::Rule;
 use crate::setup::Setup;
-use crate::step::Step;
-use stateright::{Checker, HasDiscoveries, Model};
+use stateright::{Checker, Expectation, HasDiscoveries, Model};
+use std::fmt::Debug;
+use std::hash::Hash;
 
 /// Maximum number of visited states, which limits the memory. Reaching it is a failure.
 const VISITED_STATES_MAX: usize = 60_000_000;
@@ -26,7 +28,7 @@ pub struct SearchResult {
 #[derive(Clone, Debug)]
 pub struct Counterexample {
     pub breaks: Invariant,
-    pub steps: Vec<Step>,
+    pub steps: Vec<String>,
 }
 
 /// Visits every state of a configuration.
@@ -35,7 +37,19 @@ pub struct Counterexample {
 /// Panics if the search stopped at its limit, because an incomplete search proves nothing.
 #[must_use]
 pub fn search_all_states(setup: Setup) -> SearchResult {
-    let checker = setup
+    match PlanModel::of(setup) {
+        Some(plan) => search_model(setup, plan),
+        None => search_model(setup, setup),
+    }
+}
+
+fn search_model<M>(setup: Setup, model: M) -> SearchResult
+where
+    M: Model + Copy + Send + Sync + 'static,
+    M::State: Clone + Hash + PartialEq + Send + Sync,
+    M::Action: Clone + PartialEq,
+{
+    let checker = model
         .checker()
         .target_state_count(VISITED_STATES_MAX)
         .spawn_bfs()
@@ -51,10 +65,11 @@ pub fn search_all_states(setup: Setup) -> SearchResult {
     let broken = Invariant::ALL
         .into_iter()
         .find(|i| discoveries.contains_key(i.as_str()));
-    let unreached = setup
-        .witnesses
-        .iter()
-        .map(|w| w.property().name)
+    let unreached = model
+        .properties()
+        .into_iter()
+        .filter(|property| property.expectation == Expectation::Sometimes)
+        .map(|property| property.name)
         .filter(|name| !discoveries.contains_key(name))
         .collect();
     SearchResult {
@@ -69,13 +84,24 @@ pub fn search_all_states(setup: Setup) -> SearchResult {
 /// smaller depth until there is no shorter path.
 #[must_use]
 pub fn find_counterexample(setup: Setup) -> Option<Counterexample> {
-    let mut found: Option<Counterexample> = None;
-    loop {
-        let quiet = Setup {
+    match PlanModel::of(setup) {
+        Some(plan) => find_shortest_path(plan),
+        None => find_shortest_path(Setup {
             witnesses: &[],
             ..setup
-        };
-        let search = quiet
+        }),
+    }
+}
+
+fn find_shortest_path<M>(model: M) -> Option<Counterexample>
+where
+    M: Model + Copy + Send + Sync + 'static,
+    M::State: Clone + Hash + PartialEq + Send + Sync,
+    M::Action: Clone + Debug + PartialEq,
+{
+    let mut found: Option<Counterexample> = None;
+    loop {
+        let search = model
             .checker()
             .target_state_count(VISITED_STATES_MAX)
             .finish_when(HasDiscoveries::AnyFailures);
@@ -92,7 +118,12 @@ pub fn find_counterexample(setup: Setup) -> Option<Counterexample> {
             .filter_map(|i| {
                 discoveries.get(i.as_str()).map(|path| Counterexample {
                     breaks: i,
-                    steps: path.clone().into_actions(),
+                    steps: path
+                        .clone()
+                        .into_actions()
+                        .iter()
+                        .map(|step| format!("{step:?}"))
+                        .collect(),
                 })
             })
             .min_by_key(|c| c.steps.len());

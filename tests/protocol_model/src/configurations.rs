@@ -2,6 +2,7 @@
 //! enough for a complete search.
 
 mod limits;
+mod plans;
 mod restore;
 mod standing;
 mod stop;
@@ -11,6 +12,7 @@ pub use limits::{
     RETURNED_SHARES, SEVERITY, STALE_OBSERVER_REPORTS, SUGGESTION, SURGE,
     UNDO_AFTER_GOOD_GRADE_WITH_BUDGET,
 };
+pub use plans::{CREATION, DELETION, DELETION_OF_REUSED_NAME, PLAN, PLAN_AND_STOP};
 pub use restore::{RESTORE, RESTORE_WITHOUT_JOURNAL};
 pub use standing::{STANDING, STANDING_AND_RESTORE, STANDING_AND_STOP};
 pub use stop::{STOP, STOP_ALLOWING_UNDOS, STOP_UNDO, STOP_WITH_LATE_WRITES};
@@ -444,4 +446,9 @@ pub const ALL: &[Setup] = &[
     OBSERVERS,
     RESTORE,
     RESTORE_WITHOUT_JOURNAL,
+    PLAN,
+    PLAN_AND_STOP,
+    CREATION,
+    DELETION,
+    DELETION_OF_REUSED_NAME,
 ];

@@ -1,5 +1,5 @@
 //! The invariants: I1-I13 with the numbers of `picket_core::invariants`,
-//! and four without a number.
+//! and seven without a number.
 
 /// An invariant of the protocol.
 #[derive(Copy, Clone, Debug, PartialEq, Eq, Hash)]
@@ -22,10 +22,13 @@ pub enum Invariant {
     Undo,
     Withdrawn,
     Revert,
+    Named,
+    Order,
+    Half,
 }
 
 impl Invariant {
-    pub const ALL: [Self; 17] = [
+    pub const ALL: [Self; 20] = [
         Self::I1,
         Self::I2,
         Self::I3,
@@ -43,6 +46,9 @@ impl Invariant {
         Self::Undo,
         Self::Withdrawn,
         Self::Revert,
+        Self::Named,
+        Self::Order,
+        Self::Half,
     ];
 
     /// Returns the name used in the code, such as `I1`.
@@ -66,6 +72,9 @@ impl Invariant {
             "UNDO",
             "WITHDRAWN",
             "REVERT",
+            "NAMED",
+            "ORDER",
+            "HALF",
         ][self as usize]
     }
 
@@ -124,6 +133,9 @@ impl Invariant {
                  undone only at an operator's request"
             }
             Self::Revert => "a revert overwrites only the change that it takes back",
+            Self::Named => "a plan writes and deletes only objects that it names or has created",
+            Self::Order => "the steps of a plan land in their order, and their undos in reverse",
+            Self::Half => "a plan that ends without a page has applied all its steps, or left none",
             Self::Withdrawn => {
                 "a withdrawn action has no effect; only the current actuator can withdraw a permit"
             }

@@ -37,6 +37,8 @@
 //! A playbook's standing approval exists from the start and allows one run. Giving it, caps and
 //! suspension are left to the state machine's tests.
 //!
+//! Plans of several steps, which Picket does not execute yet, have a state of their own in [`plan`].
+//!
 //! # Bounds
 //!
 //! Up to three actions and the undo of each, two scopes, two targets, two actuators, two
@@ -50,8 +52,9 @@
 //!
 //! # Invariants
 //!
-//! I1-I13 have the numbers of `picket_core::invariants`; STOP, UNDO, WITHDRAWN and REVERT
-//! have none. [`invariant::Invariant::description`] describes what is checked for each. They are checked
+//! I1-I13 have the numbers of `picket_core::invariants`; STOP, UNDO, WITHDRAWN, REVERT and the
+//! plans' NAMED, ORDER and HALF have none.
+//! [`invariant::Invariant::description`] describes what is checked for each. They are checked
 //! against the ground truth ([`truth`]), not against what a process believes. Of I12, the approval
 //! of mitigations is modelled, but not the validation of a model's output, which is about content. Of
 //! I8, the order "record, then claim" is modelled, but not the hash chain.
@@ -140,12 +143,37 @@
 //! | StandingEnds | - | standing | I7 | 4 |
 //! | TriggerAtClaim | - | standing | I7 | 4 |
 //! | StopEndsStanding | - | standing and stop | I7 | 8 |
+//! | PlanInOrder | - | plan | ORDER | 4 |
+//! | ParentHoldsLease | - | plan | I1 | 13 |
+//! | PlanNamesUid | - | deletion | NAMED | 5 |
+//! | FailureUndoes | - | plan | HALF | 8 |
+//! | KeptStepPages | - | deletion | HALF | 10 |
+//! | UnknownHalts | - | plan | HALF | 6 |
+//! | StopEndsPlan | - | plan and stop | STOP | 5 |
+//! | StoppedPlanPages | - | plan and stop | HALF | 6 |
+//! | CreationFenced | - | plan and stop | STOP | 9 |
+//! | CreationFenced | - | creation | I6 | 9 |
+//! | CreationDrains | - | plan and stop | STOP | 9 |
+//! | CreationNeverAbsent | - | creation | I6 | 9 |
+//! | UndoAwaitsFence | - | plan and stop | I6 | 14 |
+//! | UndoNamesUid | - | creation | NAMED | 15 |
+//! | UidFromAnswer | - | creation | NAMED | 15 |
+//! | DeletionNamesVersion | - | deletion | REVERT | 6 |
+//! | DeletionNamesUid | DeletionNamesVersion | deletion, name reused | NAMED | 6 |
+//! | StampIsNoDeletion | - | deletion | I6 | 6 |
+//! | M1 | - | deletion | I6 | 7 |
+//! | M5 | - | creation | UNDO | 16 |
+//! | M8 | - | plan and stop | STOP | 4 |
+//! | M14End | - | plan | HALF | 12 |
+//! | Succession | - | plan and stop | STOP | 7 |
+//! | RevertUnchanged | - | deletion | REVERT | 6 |
 //!
 //! Why some rules are masked:
 //! - *M3* by the target's own token check, which refuses the writes that reading again would allow.
 //! - *M4* by M3, because a repeated write on the version of the claim cannot land twice.
 //! - *M12* by the rule of succession, which keeps the scope of any action whose
 //!   fence is not confirmed.
+//! - *DeletionNamesUid* by the version, because a re-created object never has an earlier one.
 
 pub mod actuator;
 pub mod check;
@@ -157,6 +185,7 @@ pub mod ledger;
 pub mod message;
 mod model;
 pub mod observer;
+pub mod plan;
 pub mod properties;
 pub mod rules;
 pub mod setup;

@@ -127,7 +127,7 @@ fn print_counterexample(name: &str) -> ExitCode {
             .steps
             .iter()
             .enumerate()
-            .for_each(|(i, step)| println!("  {:>2} {step:?}", i + 1));
+            .for_each(|(i, step)| println!("  {:>2} {step}", i + 1));
         println!(
             "  breaks {}: {}",
             found.breaks.as_str(),

@@ -10,16 +10,17 @@ use crate::state::State;
 use stateright::Property;
 
 macro_rules! holds {
-    ($($invariant:ident),*) => {
-        vec![$(Property::<Setup>::always(Invariant::$invariant.as_str(), |_, s| !s.broken.has(Invariant::$invariant))),*]
+    ($model:ty: $($invariant:ident),*) => {
+        vec![$(Property::<$model>::always(Invariant::$invariant.as_str(), |_, s| !s.broken.has(Invariant::$invariant))),*]
     };
 }
+pub(crate) use holds;
 
 /// Returns every invariant, and the states that the configuration must reach.
 #[must_use]
 pub fn all_properties(setup: &Setup) -> Vec<Property<Setup>> {
     let mut properties = holds!(
-        I1, I2, I3, I4, I5, I6, I7, I8, I9, I10, I11, I12, I13, Stop, Undo, Withdrawn, Revert
+        Setup: I1, I2, I3, I4, I5, I6, I7, I8, I9, I10, I11, I12, I13, Stop, Undo, Withdrawn, Revert
     );
     properties.extend(setup.witnesses.iter().map(|w| w.property()));
     properties

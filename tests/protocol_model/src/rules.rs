@@ -1,7 +1,8 @@
 //! The rules of the protocol. Each can be turned off.
 
 /// A rule from docs/internals/protocol.md, which labels its rules M1-M14. If two rules share a
-/// label, each has its own variant.
+/// label, each has its own variant. The rules from `PlanInOrder` on belong to [`crate::plan`], and are
+/// not in the protocol yet.
 #[derive(Copy, Clone, Debug, PartialEq, Eq, Hash)]
 pub enum Rule {
     /// Only a compare-and-set that raises the fencing token proves that a write will not take
@@ -124,10 +125,47 @@ pub enum Rule {
     TriggerAtClaim,
     /// STOP, and thus a restore, ends every standing approval.
     StopEndsStanding,
+    /// A step is permitted only after all earlier steps of its plan are applied.
+    PlanInOrder,
+    /// A plan's parent keeps the lease and the budget between its children.
+    ParentHoldsLease,
+    /// A step requires the UID that the approver saw.
+    PlanNamesUid,
+    /// After a failed step, the applied steps are undone, the last one first.
+    FailureUndoes,
+    /// A failed plan pages if a step stays: a deletion, or one whose undo would restore the fault.
+    KeptStepPages,
+    /// A step with an unknown result halts its plan and pages.
+    UnknownHalts,
+    /// STOP ends a plan, so that the release does not resume it under its old approval.
+    StopEndsPlan,
+    /// A plan that STOP ends after its first claim pages.
+    StoppedPlanPages,
+    /// The admission policy refuses a creation below the cluster's fence, which the actuator raises
+    /// after every creation, even an answered one. A name is no fence once it is free again.
+    CreationFenced,
+    /// After raising that fence, the actuator waits until the server has ended the requests that it
+    /// admitted before. Only then is the creation fenced.
+    CreationDrains,
+    /// An unanswered creation whose object is missing has an unknown result, because someone may
+    /// have deleted the object.
+    CreationNeverAbsent,
+    /// The undo of a creation waits until that is fenced, because it frees the name for a copy.
+    UndoAwaitsFence,
+    /// The undo of a step requires its object's UID, because a copy carries the action id too.
+    UndoNamesUid,
+    /// Only the answer to a creation gives that UID. A later read may find a copy.
+    UidFromAnswer,
+    /// A deletion requires the version that its stamp returned.
+    DeletionNamesVersion,
+    /// A deletion requires the UID that was read before the claim.
+    DeletionNamesUid,
+    /// A deletion is applied when its UID is gone. The stamp does not prove it.
+    StampIsNoDeletion,
 }
 
 impl Rule {
-    pub const ALL: [Self; 50] = [
+    pub const ALL: [Self; 67] = [
         Self::M1,
         Self::M2,
         Self::M3,
@@ -178,17 +216,34 @@ impl Rule {
         Self::StandingEnds,
         Self::TriggerAtClaim,
         Self::StopEndsStanding,
+        Self::PlanInOrder,
+        Self::ParentHoldsLease,
+        Self::PlanNamesUid,
+        Self::FailureUndoes,
+        Self::KeptStepPages,
+        Self::UnknownHalts,
+        Self::StopEndsPlan,
+        Self::StoppedPlanPages,
+        Self::CreationFenced,
+        Self::CreationDrains,
+        Self::CreationNeverAbsent,
+        Self::UndoAwaitsFence,
+        Self::UndoNamesUid,
+        Self::UidFromAnswer,
+        Self::DeletionNamesVersion,
+        Self::DeletionNamesUid,
+        Self::StampIsNoDeletion,
     ];
 }
 
 /// The set of active rules.
 #[derive(Copy, Clone, Debug, PartialEq, Eq, Hash)]
-pub struct Rules(u64);
+pub struct Rules(u128);
 
 impl Rules {
     #[must_use]
     pub const fn all() -> Self {
-        Self(u64::MAX)
+        Self(u128::MAX)
     }
 
     #[must_use]

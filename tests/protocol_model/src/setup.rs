@@ -1,6 +1,7 @@
 //! A configuration to check: the possible actions, how often each fault may
 //! happen, and the active rules.
 
+use crate::plan::Plan;
 use crate::rules::Rules;
 use crate::witness::Witness;
 
@@ -174,6 +175,8 @@ pub struct Setup {
     pub name: &'static str,
     /// Actions that agents can propose.
     pub acts: &'static [ActionSpec],
+    /// A plan to search instead of the actions. It has witnesses of its own.
+    pub plan: Option<Plan>,
     /// The initial autonomy phase of each agent.
     pub phases: [AutonomyPhase; AGENTS],
     /// Number of pods that may be down at once.
@@ -192,6 +195,7 @@ impl Setup {
     pub const DEFAULTS: Self = Self {
         name: "",
         acts: &[ActionSpec::SINGLE_WRITE],
+        plan: None,
         phases: [AutonomyPhase::Autonomous; AGENTS],
         budget: 1,
         bounds: Bounds {

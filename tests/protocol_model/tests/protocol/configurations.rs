@@ -56,4 +56,9 @@ holds! {
     observers: c::OBSERVERS;
     restore: c::RESTORE;
     restore_with_journals_waived: c::RESTORE_WITHOUT_JOURNAL;
+    plan: c::PLAN;
+    plan_and_stop: c::PLAN_AND_STOP;
+    creation: c::CREATION;
+    deletion: c::DELETION;
+    deletion_of_reused_name: c::DELETION_OF_REUSED_NAME;
 }

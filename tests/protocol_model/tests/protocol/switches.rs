@@ -124,4 +124,21 @@ necessary! {
     retry_needs_the_current_epoch: RetryCurrentEpoch;
     share_is_kept_during_the_rollout: ReturnWhenRolledOut;
     undo_waits_for_a_returned_share: UndoWaitsForShare;
+    steps_run_in_order: PlanInOrder;
+    parent_keeps_the_lease: ParentHoldsLease;
+    step_requires_the_approved_uid: PlanNamesUid;
+    failed_step_undoes_the_plan: FailureUndoes;
+    kept_step_pages: KeptStepPages;
+    unknown_step_halts_the_plan: UnknownHalts;
+    stop_ends_a_plan: StopEndsPlan;
+    stopped_plan_pages: StoppedPlanPages;
+    creation_needs_the_cluster_fence: CreationFenced;
+    creation_waits_for_admitted_requests: CreationDrains;
+    missing_object_proves_nothing: CreationNeverAbsent;
+    undo_of_a_creation_waits_for_its_fence: UndoAwaitsFence;
+    undo_requires_the_uid: UndoNamesUid;
+    only_the_answer_gives_the_uid: UidFromAnswer;
+    deletion_requires_the_version: DeletionNamesVersion;
+    deletion_requires_the_uid: DeletionNamesUid;
+    stamp_proves_no_deletion: StampIsNoDeletion;
 }
