@@ -125,6 +125,7 @@ fn incident_record(incident: Incident, diagnosis: Option<Diagnosis>) -> Incident
         trouble: None,
         worsened_at: None,
         was_there_before: false,
+        pods_now: Vec::new(),
         suspects: Vec::new(),
         investigation: None,
         has_recovered: false,

@@ -7,12 +7,14 @@ use crate::case::is_context;
 use crate::cluster::ClusterView;
 use picket_core::anomaly::{Anomaly, Symptom};
 use picket_core::cluster_problem::is_about_unreached_pods;
-use picket_core::ids::{ClusterName, IncidentId};
+use picket_core::ids::{ClusterName, IncidentId, ServiceId};
+use picket_core::incident_record::PodsNow;
 use picket_core::severity::has_impact;
 
 use picket_core::incident::Incident;
 use picket_core::pages::{Effort, ProblemPage, Quiet, Situation, Stake, Trouble, why_quiet};
 
+use picket_core::pods::WorkloadPods;
 use picket_core::ports::{Bus, Coordinator, DiagnosticEngine, PortResult, SafetyPolicyEngine};
 use picket_core::steering::IncidentRef;
 use picket_core::time::Timestamp;
@@ -116,9 +118,12 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine> Agent<B
             let (mut situation, rule) = self.situation(case, view, interval_ms, now);
             situation.same_fault = leads.get(case.shown_id()).cloned();
             let (quiet, trouble) = self.judge(case, &situation, now);
-            let has_new_trouble = case.paging.has_new_trouble || trouble != case.paging.trouble;
+            let pods_now = pods_now(case, view, situation.stake, now);
+            let has_new_trouble = case.paging.has_new_trouble
+                || trouble != case.paging.trouble
+                || pods_now != case.paging.pods_now;
             if has_new_trouble {
-                troubles.push((id.clone(), trouble));
+                troubles.push((id.clone(), trouble, pods_now));
             }
             if case.paging.waited_for != Some(rule) && waits_for_agent(&situation, now) {
                 waits.push((id.clone(), rule));
@@ -143,9 +148,10 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine> Agent<B
                 case.paging.waited_for = Some(rule);
             }
         }
-        for (id, trouble) in troubles {
+        for (id, trouble, pods_now) in troubles {
             if let Some(case) = self.cases.get_mut(&id) {
                 case.paging.trouble = trouble;
+                case.paging.pods_now = pods_now;
                 case.paging.has_new_trouble = true;
             }
         }
@@ -307,21 +313,47 @@ fn has_only_crashes(incident: &Incident) -> bool {
 }
 
 fn have_pods_outlived_crashes(case: &IncidentCase, view: &ClusterView, now: Timestamp) -> bool {
-    let is_outlived = |a: &Anomaly| {
-        view.readings(&a.service)
-            .and_then(|known| known.pods)
-            .is_some_and(|pods| {
-                let is_over = match pods.current.crashed_at {
-                    Some(at) => {
-                        now.since_ms(at) > pods.current.quiet_needed_ms().unwrap_or(CRASH_LAG_MS)
-                    }
-                    // The pods that crashed have been replaced.
-                    None => pods
-                        .newest_at
-                        .is_some_and(|at| a.onset.since_ms(at) <= CRASH_LAG_MS),
-                };
-                is_over && pods.desired > 0 && pods.lacking() == 0
-            })
-    };
-    !view.is_observer_silent(now) && case.entry.is_none() && faults(&case.incident).all(is_outlived)
+    case.entry.is_none() && faults(&case.incident).all(|crash| is_outlived(crash, view, now))
+}
+
+fn is_outlived(crash: &Anomaly, view: &ClusterView, now: Timestamp) -> bool {
+    pods_of(&crash.service, view, now).is_some_and(|pods| {
+        let is_over = match pods.current.crashed_at {
+            Some(at) => now.since_ms(at) > pods.current.quiet_needed_ms().unwrap_or(CRASH_LAG_MS),
+            // The pods that crashed have been replaced.
+            None => pods
+                .newest_at
+                .is_some_and(|at| crash.onset.since_ms(at) <= CRASH_LAG_MS),
+        };
+        is_over && pods.desired > 0 && pods.lacking() == 0
+    })
+}
+
+fn pods_of(workload: &ServiceId, view: &ClusterView, now: Timestamp) -> Option<WorkloadPods> {
+    let pods = view.readings(workload)?.pods;
+    pods.filter(|_| !view.is_observer_silent(now))
+}
+
+/// Returns the workloads whose pods contradict the symptoms, which an incident keeps.
+fn pods_now(
+    case: &IncidentCase,
+    view: &ClusterView,
+    stake: Stake,
+    now: Timestamp,
+) -> Vec<(ServiceId, PodsNow)> {
+    let mut found = BTreeMap::new();
+    for anomaly in &case.incident.anomalies {
+        let workload = &anomaly.service;
+        let has_no_ready_pod = || {
+            pods_of(workload, view, now).is_some_and(|pods| pods.desired > 0 && pods.ready() == 0)
+        };
+        if stake == Stake::NoHarm && (case.is_left_to_observer(anomaly) || has_no_ready_pod()) {
+            found.insert(workload.clone(), PodsNow::NotServing);
+        } else if matches!(anomaly.symptom, Symptom::CrashLoop | Symptom::Restarts)
+            && is_outlived(anomaly, view, now)
+        {
+            found.entry(workload.clone()).or_insert(PodsNow::Steady);
+        }
+    }
+    found.into_iter().collect()
 }

@@ -6,7 +6,8 @@ use picket_core::anomaly::Anomaly;
 use picket_core::cluster_problem::{ClusterProblem, Impact, is_about_unreached_pods};
 use picket_core::diagnosis::Diagnosis;
 use picket_core::harm::WORK_UNDONE;
-use picket_core::incident_record::IncidentRecord;
+use picket_core::ids::ServiceId;
+use picket_core::incident_record::{IncidentRecord, PodsNow};
 use picket_core::ledger::EntryState;
 use picket_core::pages::{
     PageContext, ProblemPage, Quiet, Trouble, cause_of_harm, cause_of_place, is_later_fault,
@@ -36,7 +37,8 @@ pub(crate) struct PageState {
     /// Why it does not page, as its record on the bus says.
     pub quiet: Option<Quiet>,
     pub trouble: Option<Trouble>,
-    /// True while its record on the bus has an older `trouble`.
+    pub pods_now: Vec<(ServiceId, PodsNow)>,
+    /// True while its record on the bus has an older `trouble` or `pods_now`.
     pub has_new_trouble: bool,
     /// The last rule that made its page wait.
     pub waited_for: Option<&'static str>,
@@ -88,7 +90,7 @@ impl IncidentCase {
             && is_later_fault(problem.since, self.incident.onset);
     }
 
-    pub(super) fn is_left_to_observer(&self, anomaly: &Anomaly) -> bool {
+    pub(crate) fn is_left_to_observer(&self, anomaly: &Anomaly) -> bool {
         self.paging.has_later_cut_off && is_about_unreached_pods(anomaly)
     }
 

@@ -69,6 +69,11 @@ impl IncidentCase {
             worsened_at: self.worsened_at,
             was_there_before: false,
             has_recovered: self.has_recovered && !self.is_open(),
+            pods_now: if self.is_open() {
+                self.paging.pods_now.clone()
+            } else {
+                Vec::new()
+            },
             suspects: self.suspicion.suspects.clone(),
             investigation: None,
         }

@@ -15,6 +15,16 @@ use crate::topics;
 use serde::{Deserialize, Serialize};
 use std::sync::LazyLock;
 
+/// An incident keeps its symptoms after they have ended, and gets none while new pods start.
+#[derive(Copy, Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum PodsNow {
+    /// They have stopped crashing, and are all ready.
+    Steady,
+    /// Requests reach no ready pod, although no symptom shows it.
+    NotServing,
+}
+
 /// The newest record of an incident.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(remote = "Self")]
@@ -50,6 +60,9 @@ pub struct IncidentRecord {
     /// accepted or merged, or if its workload or cluster is removed.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub has_recovered: bool,
+    /// The workloads whose pods now differ from what the incident's symptoms suggest.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub pods_now: Vec<(ServiceId, PodsNow)>,
     /// The changes that may have caused the incident, the most likely first.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub suspects: Vec<Suspect>,
@@ -59,6 +72,12 @@ pub struct IncidentRecord {
 }
 
 impl IncidentRecord {
+    /// Returns the workloads whose pods are in this state.
+    pub fn with_pods(&self, state: PodsNow) -> impl Iterator<Item = &ServiceId> {
+        let found = self.pods_now.iter().filter(move |(_, now)| *now == state);
+        found.map(|(workload, _)| workload)
+    }
+
     /// Prefix of the topics of all incidents.
     pub const TOPIC_PREFIX: &'static str = topics::INCIDENT.prefix;
 

@@ -215,6 +215,7 @@ pub(super) fn incident_for_problem(
             has_worsened.then_some(now).or(known.worsened_at)
         }),
         was_there_before,
+        pods_now: Vec::new(),
         suspects: Vec::new(),
         investigation: None,
         has_recovered: false,

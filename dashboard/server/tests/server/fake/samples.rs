@@ -111,6 +111,7 @@ pub fn undiagnosed_incident(id: &str, name: &str) -> IncidentRecord {
         trouble: None,
         worsened_at: None,
         was_there_before: false,
+        pods_now: Vec::new(),
         suspects: Vec::new(),
         investigation: None,
         has_recovered: false,

@@ -166,6 +166,7 @@ impl IncidentRecord {
             trouble.has_paged |= theirs.has_paged;
         }
         if !is_over {
+            add_missing(&mut self.pods_now, &part.pods_now);
             let needs = [self.needs_person_since, part.needs_person_since];
             self.needs_person_since = needs.into_iter().flatten().min();
             if pages_by(part.quiet.as_ref()) < pages_by(self.quiet.as_ref()) {

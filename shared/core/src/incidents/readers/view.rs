@@ -80,6 +80,8 @@ impl<'a> View<'a> {
             .iter()
             .filter_map(|s| self.suspect(s))
             .collect();
+        let mut pods_now = whole.pods_now.clone();
+        pods_now.retain(|(workload, _)| self.reads(workload));
         let mut shown = IncidentRecord {
             incident: self.incident(),
             diagnosis: self.diagnosis(&suspects),
@@ -91,6 +93,7 @@ impl<'a> View<'a> {
             worsened_at: whole.worsened_at,
             was_there_before: whole.was_there_before,
             has_recovered: whole.has_recovered,
+            pods_now,
             suspects,
             // The model could read all the incident's namespaces.
             investigation: whole.investigation.clone().filter(|_| self.is_whole),

@@ -80,13 +80,13 @@ impl Reading<'_> {
         // Missing pods say more than the calls and the work that suffer from them.
         let lacks_pods = has(S::FailedScheduling) || has(S::ReplicasUnavailable);
         let crash = self.crash(name).filter(|_| service == self.place);
+        let are_pods_past =
+            self.has_stopped_crashing(service) || (service == self.place && self.are_pods_past());
         let is_main_harm = |share: &f64| Degree::of(*share) > Degree::None || !has(S::LatencyHigh);
         Some(match () {
             () if let Some(harm) = self.out_of_memory(service).or(crash) => harm,
-            () if has(S::CrashLoop) && service == self.place && self.are_pods_past() => {
-                format!("{name} kept crashing")
-            }
-            () if has(S::CrashLoop) => said("keeps crashing", "kept crashing"),
+            () if has(S::CrashLoop) && are_pods_past => format!("{name} kept crashing"),
+            () if has(S::CrashLoop) => format!("{name} keeps crashing"),
             () if let Some(harm) = measured().filter(|_| is_of_requests || !lacks_pods) => harm,
             () if let Some(share) = value(S::ErrorRateHigh).filter(is_main_harm) => {
                 format!(

@@ -1,7 +1,8 @@
 //! Says whether an incident has paged, and why not.
 
+use crate::ids::ServiceId;
 use crate::incident::IncidentStatus;
-use crate::incident_record::IncidentRecord;
+use crate::incident_record::{IncidentRecord, PodsNow};
 use crate::pages::Quiet;
 use crate::steering::Mute;
 use crate::time::Timestamp;
@@ -39,7 +40,7 @@ impl PagingWords {
                         .trouble
                         .as_ref()
                         .is_some_and(|trouble| trouble.has_paged);
-                quiet.words(has_paged)
+                quiet.words(has_paged, record.with_pods(PodsNow::NotServing).next())
             }
             (None, None) => {
                 let since = record.needs_person_since?.time_of_day();
@@ -70,7 +71,7 @@ impl Undelivered {
 impl Quiet {
     /// A mute may have held back the page of an incident that `has_paged`, and the observer may
     /// have paged for one that has not. So no text says whether anybody has heard of it.
-    fn words(&self, has_paged: bool) -> (&'static str, String) {
+    fn words(&self, has_paged: bool, not_serving: Option<&ServiceId>) -> (&'static str, String) {
         let (earlier, yet) = if has_paged {
             ("It needed a person earlier. ", "now")
         } else {
@@ -106,6 +107,13 @@ impl Quiet {
                 ("page setting", text)
             }
             Self::Informational => ("informational", because("it is only informational")),
+            Self::Harmless if let Some(workload) = not_serving => {
+                let (reason, name) = (because("its symptoms have paused"), &workload.name);
+                (
+                    "not serving",
+                    format!("{reason} Requests still reach no pod of {name}."),
+                )
+            }
             Self::Harmless => (
                 "harmless",
                 because("the harm has ended, or is too small to notice"),

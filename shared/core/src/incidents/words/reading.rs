@@ -13,7 +13,7 @@ use crate::diagnosis::{Diagnosis, Verdict};
 use crate::evidence::Evidence;
 use crate::ids::ServiceId;
 use crate::incident::{Incident, IncidentStatus};
-use crate::incident_record::IncidentRecord;
+use crate::incident_record::{IncidentRecord, PodsNow};
 use crate::mitigation::{Assessment, MITIGATION};
 use crate::pages::Quiet;
 use crate::redact::Redacted;
@@ -48,6 +48,7 @@ impl<'a> Reading<'a> {
             && !incident.has_given_way;
         let anomalies = &incident.anomalies;
         let has_harm_ended = record.quiet == Some(Quiet::Harmless)
+            && record.with_pods(PodsNow::NotServing).next().is_none()
             && anomalies.iter().any(Anomaly::is_noticeable)
             && anomalies
                 .iter()
@@ -84,7 +85,17 @@ impl<'a> Reading<'a> {
         let were_replaced = self.details.was_carried_out
             && remedy
                 .is_some_and(|(_, action)| action.service == *self.place && action.replaces_pods());
-        self.is_past || were_replaced || self.api().is_some_and(|api| api.has_ended)
+        self.has_stopped_crashing(self.place)
+            || were_replaced
+            || self.api().is_some_and(|api| api.has_ended)
+    }
+
+    pub fn has_stopped_crashing(&self, workload: &ServiceId) -> bool {
+        self.is_past
+            || self
+                .record
+                .with_pods(PodsNow::Steady)
+                .any(|steady| steady == workload)
     }
 
     pub fn tense_of_pods(&self, present: &'static str, past: &'static str) -> &'static str {

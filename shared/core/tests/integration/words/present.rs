@@ -5,7 +5,7 @@ use picket_core::alert::{Alert, Annotations};
 use picket_core::anomaly::{DetectorKind, Symptom};
 use picket_core::case_decision::CaseDecision;
 use picket_core::diagnosis::Verdict;
-use picket_core::incident_record::IncidentRecord;
+use picket_core::incident_record::{IncidentRecord, PodsNow};
 use picket_core::mitigation::MITIGATION;
 use picket_core::pages::Quiet;
 use picket_core::time::Timestamp;
@@ -13,7 +13,8 @@ use picket_core::words::{IncidentWords, PageLines, PagingWords, describe_decisio
 
 #[test]
 fn the_crash_of_a_replaced_pod_is_past() {
-    let edits: [fn(&mut IncidentRecord); 3] = [
+    let edits: [fn(&mut IncidentRecord); 4] = [
+        |record| record.pods_now = vec![(record.incident.service.clone(), PodsNow::Steady)],
         |record| record.diagnosis.as_mut().unwrap().details.was_carried_out = true,
         |record| {
             record
@@ -35,6 +36,19 @@ fn the_crash_of_a_replaced_pod_is_past() {
         assert_eq!(words.explanation, "It exited with code 1.");
         assert!(words.pods.unwrap().starts_with("Earlier: "));
     }
+}
+
+#[test]
+fn harm_has_not_ended_while_no_pod_serves() {
+    let mut paused = record("crash_loop");
+    paused.quiet = Some(Quiet::Harmless);
+    paused.pods_now = vec![(paused.incident.service.clone(), PodsNow::NotServing)];
+    let text = PagingWords::of(&paused, None, None).unwrap().text;
+    assert!(text.contains("Requests still reach no pod of"), "{text}");
+    assert_eq!(
+        IncidentWords::of(&paused).explanation,
+        "It exits with code 1."
+    );
 }
 
 #[test]
