@@ -154,7 +154,7 @@ CASES = (
         ),
         lambda cluster: cluster.kubernetes.node.block_dns(),
         round=2,
-        pages={PLATFORM: (r"\bDNS\b",)},
+        pages={PLATFORM: ("DNS does not answer",)},
         optional=tuple(WORDS),
         restore=lambda cluster: cluster.kubernetes.node.unblock_dns(),
     ),

@@ -13,7 +13,7 @@ use std::collections::BTreeSet;
 struct Witness<'a> {
     workload: &'a ServiceId,
     lookup: &'a FailedCall,
-    /// `None` if only its errors show that it suffers.
+    /// `None` if only its errors show that it suffers, or a change behind its harm may yet be found.
     harmed_since: Option<Timestamp>,
 }
 
@@ -50,12 +50,15 @@ impl<'a> Search<'a> {
             let has_it = |failure: &&Failure<'_>| failure.services().contains(workload);
             let failure = self.failures.iter().find(has_it);
             if around.dns.as_ref() == Some(workload)
-                || failure.is_some_and(|f| f.own == OwnFault::Certain || !f.is_settled)
+                || failure.is_some_and(|f| f.own == OwnFault::Certain)
             {
                 continue;
             }
             let stopped = self.undone.iter().find(|a| a.service == *workload);
-            let harmed_since = failure.map(|f| f.onset).or(stopped.map(|a| a.onset));
+            let harmed_since = match failure {
+                Some(failure) => failure.is_settled.then_some(failure.onset),
+                None => stopped.map(|a| a.onset),
+            };
             for lookup in around.current_failed_calls(workload, self.now) {
                 if blames_resolver(lookup, around) {
                     witnesses.push(Witness {

@@ -54,6 +54,14 @@ fn second_workload_counts_only_if_its_lookups_are_new_and_its_own() {
 }
 
 #[test]
+fn new_harm_in_the_second_workload_does_not_delay_the_blame() {
+    let mut cluster = with_lookups(NO_ANSWER, NO_ANSWER);
+    cluster.run(1_000..1_014);
+    cluster.add(id(1, "worker"), Symptom::ErrorRateHigh, 1.0, 1_014);
+    assert_eq!(cluster.run(1_014..1_025), [DNS]);
+}
+
+#[test]
 fn cluster_stands_for_a_dns_server_that_is_not_known() {
     let mut cluster = with_lookups(NO_ANSWER, NO_ANSWER);
     cluster.around.dns = None;
