@@ -8,6 +8,7 @@ use crate::approval::ApprovalReason;
 use crate::case_decision::CaseDecision;
 use crate::change::Suspect;
 use crate::cluster_problem::ApiFacts;
+use crate::decided::Question;
 use crate::details::{BlamedChange, Details, Measurement, Obstacle};
 use crate::diagnosis::{Abstention, Diagnosis, Verdict};
 use crate::evidence::{Evidence, EvidenceSource};
@@ -223,6 +224,17 @@ impl View<'_> {
         vec![WITHHELD.to_owned()]
     }
 
+    /// A reason to wait has figures of the incident's workload, or of the one whose repair waits.
+    fn reads_wait(&self) -> bool {
+        let decided = self.whole.details().decided.iter();
+        let waiting = decided.filter(|rule| rule.question == Question::Wait);
+        let workloads = waiting.map(|rule| &rule.workload);
+        self.shows_names
+            && self
+                .reader
+                .reads_all(workloads.chain([&self.whole.incident.service]))
+    }
+
     fn verdict(&self, whole: &Verdict) -> Verdict {
         let mut shown = whole.clone();
         match &mut shown {
@@ -236,6 +248,9 @@ impl View<'_> {
                     WITHHELD.clone_into(text);
                 }
             }
+            Verdict::Abstained {
+                why: Abstention::SelfHealing { .. },
+            } if self.reads_wait() => {}
             Verdict::Abstained {
                 why:
                     Abstention::Contradicted { why }

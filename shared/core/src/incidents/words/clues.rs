@@ -66,7 +66,9 @@ impl<'a> Reading<'a> {
         let remedy = self.verdict.and_then(Verdict::remedy);
         let is_named = told.contains(&format!("{} {}", object.kind, object.name))
             || remedy.is_some_and(|(_, action)| action.kind() == RemediationKind::Rollback);
-        (!is_named && !suspect.is_hinted && self.telling_error().is_none())
+        // An error says more than a change, unless the page lists what else that change has hit.
+        let is_needed = self.telling_error().is_none() || !self.details.same_change.is_empty();
+        (!is_named && !suspect.is_hinted && is_needed)
             .then(|| (&suspect.workload, suspect.sentence(self.incident.onset)))
     }
 

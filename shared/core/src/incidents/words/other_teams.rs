@@ -36,7 +36,12 @@ impl Reading<'_> {
             .harm(self.place)
             .unwrap_or_else(|| format!("{name} {} affected", self.tense("is", "was")));
         if let Some(shared) = &fault.shared {
-            return (shared.clone(), vec![Some(harm)]);
+            return match shared.split_once(": ") {
+                Some((state, message)) => {
+                    (state.to_owned(), vec![Some(format!("{harm}: {message}"))])
+                }
+                None => (shared.clone(), vec![Some(harm)]),
+            };
         }
         let lies = self.tense("lies", "lay");
         let why = match &fault.workload {
