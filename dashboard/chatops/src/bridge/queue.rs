@@ -8,7 +8,8 @@ use super::pending::{EnqueueOutcome, PendingItems, QueueItem};
 use super::sent_log::SentMessageLogFile;
 use crate::routing::settings::DEFAULT_RECEIVER;
 use crate::slack::client::PostedMessageRef;
-use picket_core::ids::EntryId;
+use picket_core::coordination::LedgerEntry;
+use picket_core::ids::{EntryId, IncidentId};
 use picket_core::ports::{PortError, PortResult};
 use picket_core::time::Timestamp;
 use std::collections::BTreeMap;
@@ -16,9 +17,21 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use tokio::sync::Notify;
 use tokio::time::Instant;
 
+/// The incident of one change, with the repairs of all its workloads.
+#[derive(Clone, Debug)]
+pub struct SharedChange {
+    pub incident: IncidentId,
+    pub entries: Vec<EntryId>,
+}
+
 /// Sends messages on one channel.
 pub trait ChannelSender: Send + Sync + 'static {
     fn channel(&self) -> NotificationChannel;
+
+    /// Returns the change that has broken the entry's workload, if it has broken others too.
+    fn change_of(&self, _: &LedgerEntry) -> Option<SharedChange> {
+        None
+    }
 
     /// Sends a message. Returns a reference for later updates, if the channel supports them. `post`
     /// is the reference of the previous message about the same entry. `Ok` MUST mean that the

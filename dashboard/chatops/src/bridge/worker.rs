@@ -1,12 +1,14 @@
 //! Processes the queue of one channel: sends messages, records them, and backs off
 //! while the channel is down.
 
-use super::decide::{MessageKind, NotificationChannel, OutgoingMessage};
+use super::decide::{MessageKind, NotificationChannel, OutgoingMessage, needs_operator};
 use super::pending::{MessageSubject, QueueItem};
 use super::queue::{ChannelQueue, ChannelSender};
 use super::sent_log::SentMessageLogFile;
 use crate::retry::RetryLimits;
+use picket_core::ledger::EntryState;
 use picket_core::ports::{PortError, PortResult};
+use picket_core::severity::Severity;
 use picket_core::time::Clock;
 use std::sync::Arc;
 use std::time::Duration;
@@ -83,6 +85,9 @@ const CONCLUSION_GRACE: Duration = Duration::from_secs(1);
 /// How long a conclusion waits after a failure. Other messages do not wait with it.
 const CONCLUSION_PAUSE: Duration = Duration::from_secs(10);
 
+/// A repair that shares an alert raises its own this soon after that one has ended.
+const SAME_CHANGE_PAUSE: Duration = Duration::from_secs(10);
+
 /// Why an item could not be processed.
 enum SendError {
     /// The channel is down.
@@ -115,6 +120,12 @@ impl<D: ChannelSender> ChannelWorker<D> {
             self.process_conclusion(item).await;
             return Ok(());
         }
+        if self.has_alerted_for_same_change(&item.subject) {
+            let due = Some(Instant::now() + SAME_CHANGE_PAUSE);
+            self.queue
+                .finish_current_item(Some(QueueItem { due, ..item }));
+            return Ok(());
+        }
         let channel = self.queue.channel().as_str();
         let receiver = self.queue.receiver();
         match self.send_due(&item).await {
@@ -136,6 +147,34 @@ impl<D: ChannelSender> ChannelWorker<D> {
             }
         }
         Ok(())
+    }
+
+    /// Returns true if a repair would raise an alert, although the receiver has one open for the same
+    /// change. A repair that has gone wrong always raises its own.
+    fn has_alerted_for_same_change(&self, subject: &MessageSubject) -> bool {
+        const PAGER: NotificationChannel = NotificationChannel::PagerDuty;
+        let MessageSubject::Entry(entry) = subject else {
+            return false;
+        };
+        let is_routine = entry.state == EntryState::AwaitingApproval || !needs_operator(entry);
+        let raises = || {
+            self.next_due_message(subject)
+                .is_some_and(|next| next.kind == MessageKind::Raise)
+        };
+        let change = (is_routine && raises()).then(|| self.deliver.change_of(entry));
+        change.flatten().is_some_and(|change| {
+            let (receiver, severity) = (self.queue.receiver(), entry.alert_severity());
+            let has_page = self.parts.read(|all| {
+                let mut pages = all.of(receiver).pages(PAGER);
+                pages.any(|page| page.incident == change.incident && page.severity >= severity)
+            });
+            let has_request = self.store.read(|all| {
+                let mut others = change.entries.iter();
+                others.any(|other| all.of(receiver).is_open(other, PAGER))
+            });
+            // Another repair's alert may have only severity 2.
+            has_page || (has_request && severity < Severity::One)
+        })
     }
 
     async fn process_conclusion(&self, item: QueueItem) {

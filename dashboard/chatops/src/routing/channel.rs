@@ -7,7 +7,7 @@ use super::surroundings::Surroundings;
 use crate::bridge::conclusion_update::{Advice, ConclusionUpdate};
 use crate::bridge::decide::{MessageKind, NotificationChannel};
 use crate::bridge::notice::{Notice, NoticeKind};
-use crate::bridge::queue::{ChannelSender, MessageSubject};
+use crate::bridge::queue::{ChannelSender, MessageSubject, SharedChange};
 use crate::dashboard_link::DashboardLinks;
 use crate::http::RetryingHttpClient;
 use crate::pagerduty::delivery::PagerDutyDelivery;
@@ -293,6 +293,10 @@ impl Channel {
 impl ChannelSender for Channel {
     fn channel(&self) -> NotificationChannel {
         self.kind
+    }
+
+    fn change_of(&self, entry: &LedgerEntry) -> Option<SharedChange> {
+        self.surroundings.borrow().change_of(entry)
     }
 
     async fn send(

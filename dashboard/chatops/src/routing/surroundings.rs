@@ -1,6 +1,8 @@
 //! What each incident says, whom it affects, and what is muted.
 
 use super::routes::Routes;
+use crate::bridge::queue::SharedChange;
+use picket_core::coordination::LedgerEntry;
 use picket_core::ids::{AgentKind, EntryId, IncidentId, ServiceId};
 use picket_core::incident::IncidentStatus;
 use picket_core::incident_record::IncidentRecord;
@@ -37,6 +39,7 @@ pub struct Parties {
     pub affected: Vec<ServiceId>,
     /// The entries that its records have named.
     pub entries: BTreeSet<EntryId>,
+    pub merged_into: Option<IncidentId>,
     pub has_recovered: bool,
     pub ended_at: Option<Timestamp>,
 }
@@ -55,6 +58,7 @@ impl Surroundings {
         let incident = &record.incident;
         let parties = self.incidents.entry(incident.id.clone()).or_default();
         parties.agent = Some(incident.agent);
+        parties.merged_into.clone_from(&incident.merged_into);
         parties.has_recovered = record.has_recovered;
         parties.ended_at =
             (incident.status == IncidentStatus::Resolved).then_some(incident.updated_at);
@@ -71,6 +75,20 @@ impl Surroundings {
             parties.record = Some(Arc::new(record));
         }
         self.forget_ended();
+    }
+
+    /// Returns the open incident of the change that this entry repairs a part of.
+    pub(super) fn change_of(&self, entry: &LedgerEntry) -> Option<SharedChange> {
+        let own = &entry.proposal.incident;
+        let id = self.incidents.get(own)?.merged_into.as_ref().unwrap_or(own);
+        let record = self.incidents.get(id)?.record.as_ref()?;
+        let parts = self.incidents.iter();
+        let parts =
+            parts.filter(|(part, known)| *part == id || known.merged_into.as_ref() == Some(id));
+        (!record.details().same_change.is_empty()).then(|| SharedChange {
+            incident: id.clone(),
+            entries: parts.flat_map(|(_, known)| known.entries.clone()).collect(),
+        })
     }
 
     /// Returns true if a mute keeps the page from the team of this workload.

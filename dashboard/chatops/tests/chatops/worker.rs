@@ -1,14 +1,15 @@
 //! Tests the ledger's follower and the worker of one channel, step by step.
 
 use super::entries::{
-    APPROVAL_TTL_MS, entry_awaiting_approval, entry_in, manual_clock, move_through,
+    APPROVAL_TTL_MS, entry_awaiting_approval, entry_in, manual_clock, move_through, subject_of,
     with_low_severity,
 };
-use MessageKind::{Answered, Ask, Over, Page};
+use MessageKind::{Answered, Ask, Over, Page, Raise, Resolve};
 use picket_chatops::bridge::decide::{MessageKind, NotificationChannel};
 use picket_chatops::bridge::entry_cache::EntryCache;
 use picket_chatops::bridge::follow::LedgerFollower;
-use picket_chatops::bridge::queue::{ChannelQueue, ChannelSender, MessageSubject};
+use picket_chatops::bridge::pending::QueueItem;
+use picket_chatops::bridge::queue::{ChannelQueue, ChannelSender, MessageSubject, SharedChange};
 use picket_chatops::bridge::sent_log::SentMessageLogFile;
 use picket_chatops::bridge::worker::{ChannelWorker, RetryDelays};
 use picket_chatops::retry::RetryLimits;
@@ -31,6 +32,14 @@ struct FakeChannel {
 impl ChannelSender for FakeChannel {
     fn channel(&self) -> NotificationChannel {
         NotificationChannel::Slack
+    }
+
+    fn change_of(&self, entry: &LedgerEntry) -> Option<SharedChange> {
+        let entries = vec!["act-1".into(), "act-2".into()];
+        entries.contains(&entry.id).then(|| SharedChange {
+            incident: "inc-1".into(),
+            entries,
+        })
     }
 
     async fn send(
@@ -220,4 +229,36 @@ async fn closes_entry_even_if_states_are_skipped() {
         let kinds: Vec<_> = bridge.sent().into_iter().map(|(kind, _)| kind).collect();
         assert_eq!(kinds, expected, "{seen:?}");
     }
+}
+
+#[tokio::test]
+async fn the_repairs_of_one_change_share_an_alert_while_it_is_open() {
+    let (bridge, mut worker) = Bridge::new(8);
+    worker.queue = Arc::new(ChannelQueue::new(NotificationChannel::PagerDuty, 8));
+    let asks = entry_awaiting_approval;
+    let denied = move_through(asks("act-1"), &[S::Denied]);
+    for entry in [
+        asks("act-1"),
+        asks("act-2"),
+        asks("act-3"),
+        denied,
+        asks("act-2"),
+    ] {
+        let item = QueueItem {
+            subject: subject_of(entry),
+            stop_epoch: 0,
+            due: None,
+        };
+        worker.process(item).await.unwrap();
+    }
+    let expected = [
+        (Raise, "act-1"),
+        (Raise, "act-3"),
+        (Resolve, "act-1"),
+        (Raise, "act-2"),
+    ];
+    assert_eq!(
+        bridge.sent(),
+        expected.map(|(kind, id)| (kind, id.to_owned()))
+    );
 }
