@@ -8,6 +8,7 @@ use crate::{
     PostgresSettings, PostgresStore, RecordBatch, SqlBackend as _, SqliteStore, Store as _,
     copy_to_postgres,
 };
+use picket_core::ids::ServiceId;
 use picket_core::time::Timestamp;
 use std::sync::Arc;
 
@@ -22,7 +23,10 @@ async fn a_copy_has_every_row_and_can_be_repeated() {
         Arc::new(|| Timestamp(FIRST_RECORD_MS)),
     );
     from.write(&decision_batch(0..2_500)).await.unwrap();
-    let incidents = RecordBatch::from_incidents(&[1, 2].map(sample_incident));
+    let mut records = [1, 2].map(sample_incident);
+    let caller = ServiceId::new("east", "bank", "vault");
+    records[0].incident.services.push(caller);
+    let incidents = RecordBatch::from_incidents(&records);
     from.write(&incidents).await.unwrap();
     let findings = RecordBatch::from_findings(&[super::findings::sample_finding(1)]);
     from.write(&findings).await.unwrap();

@@ -37,6 +37,8 @@ fn incident(n: i64, service: ServiceId, minutes: i64) -> IncidentRecord {
     incident.service = service;
     [incident.onset, incident.opened_at, incident.updated_at] = [n, n, n + minutes].map(minute);
     record.has_recovered = true;
+    // It blames cart, whose team would own every incident.
+    record.diagnosis = None;
     record
 }
 
