@@ -26,7 +26,7 @@ await run(async (page, context) => {
     ["checklist", "/?setup=open", "Ask an admin"],
     ["own-policy", "/agents/sre/policy", "concerns your role"],
     ["own-service", "/services?cluster=east&service=east/shop/worker", "the backup"],
-    ["shared-incident", "/incidents/inc-9", "you see only your part"],
+    ["shared-incident", "/incidents/inc-9", "Ask the team of that workload"],
     ["blocked-repair", "/incidents/inc-2", "The repair is not offered"],
     ["propose-again", "/incidents/inc-3", "Propose again"],
     ["helped", "/incidents/inc-7", "Do this next time"],
