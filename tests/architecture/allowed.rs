@@ -109,6 +109,7 @@ pub const ALLOWED_DEPENDENCIES: &[(&str, &[&str])] = &[
     ("picket-dns", &[]),
     ("picket-http", &["picket-dns", "picket-tls"]),
     ("picket-listener", &[]),
+    ("picket-sealing", &[]),
     ("picket-tls", &[]),
     ("picket-etcd", ADAPTER_DEPENDENCIES),
     ("picket-models", ADAPTER_DEPENDENCIES),
@@ -140,10 +141,14 @@ pub const ALLOWED_DEPENDENCIES: &[(&str, &[&str])] = &[
         "picket-replay",
         &["picket-core", "picket-files", "picket-otlp"],
     ),
-    ("picket-inventory", &["picket-core", "picket-knowledge"]),
+    (
+        "picket-inventory",
+        &["picket-core", "picket-knowledge", "picket-sealing"],
+    ),
     (
         "picket-kubernetes",
         &[
+            "picket-sealing",
             "picket-core",
             "picket-dns",
             "picket-inventory",
@@ -179,7 +184,12 @@ pub const ALLOWED_DEPENDENCIES: &[(&str, &[&str])] = &[
     ),
     (
         "picket-gitops",
-        &["picket-core", "picket-files", "picket-http"],
+        &[
+            "picket-core",
+            "picket-files",
+            "picket-http",
+            "picket-sealing",
+        ],
     ),
     (
         "picket-clouds",

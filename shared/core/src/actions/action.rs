@@ -5,6 +5,7 @@ use crate::ids::ServiceId;
 use crate::kinds::Style;
 use crate::requests::RequestChange;
 use crate::revert::Revert;
+use crate::steps::ObjectStep;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use sha2::{Digest as _, Sha256};
@@ -44,6 +45,8 @@ pub enum RemediationKind {
     Harden,
     /// Restores the earlier values of the fields that a change wrote.
     RevertChange,
+    /// Puts objects back to the state in which their workload last served well.
+    Change,
 }
 
 /// Whether an action can be undone.
@@ -60,7 +63,7 @@ pub enum Reversibility {
 }
 
 impl RemediationKind {
-    pub const ALL: [Self; 14] = [
+    pub const ALL: [Self; 15] = [
         Self::RolloutRestart,
         Self::Rollback,
         Self::Scale,
@@ -75,6 +78,7 @@ impl RemediationKind {
         Self::QuarantinePod,
         Self::Harden,
         Self::RevertChange,
+        Self::Change,
     ];
 
     /// Returns the name used in JSON and in the front matter of runbooks.
@@ -95,6 +99,7 @@ impl RemediationKind {
             Self::QuarantinePod => "quarantine_pod",
             Self::Harden => "harden",
             Self::RevertChange => "revert_change",
+            Self::Change => "change",
         }
     }
 
@@ -202,6 +207,8 @@ pub enum Remediation {
     /// Takes back a change of a Service, an Ingress, an autoscaler or a ConfigMap in the workload's
     /// namespace.
     RevertChange { revert: Revert },
+    /// Writes up to 16 objects of the workload's namespace, in this order.
+    Change { steps: Vec<ObjectStep> },
 }
 
 impl Remediation {
@@ -222,6 +229,7 @@ impl Remediation {
             Self::QuarantinePod { .. } => RemediationKind::QuarantinePod,
             Self::Harden { .. } => RemediationKind::Harden,
             Self::RevertChange { .. } => RemediationKind::RevertChange,
+            Self::Change { .. } => RemediationKind::Change,
         }
     }
 

@@ -11,6 +11,7 @@ pub mod precondition;
 pub mod preview;
 pub mod proposal;
 pub mod requested;
+pub mod steps;
 pub mod suggested;
 
 pub use kinds::{hardening, quarantine, requests, revert};

@@ -51,6 +51,10 @@ pub struct Receipt {
     pub resource_version_after: String,
     /// The actuator's estimate of the coordinator time.
     pub applied_at: Timestamp,
+    /// For a change of several objects: the receipts of the steps that landed, in their order. The
+    /// fields above then name the first of these objects, and hold no values.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub steps: Vec<Receipt>,
 }
 
 /// The actuator's report on the result of a claimed action.

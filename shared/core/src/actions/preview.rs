@@ -32,6 +32,10 @@ pub struct Preview {
     /// True if the actuator opens a pull request once people have approved the action.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub opens_request: bool,
+    /// For a direct change of several objects: the `digest` of each step. Each step then has its own
+    /// permit and claim. It is empty for a commit, which writes all steps at once.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub step_digests: Vec<Digest>,
 }
 
 /// A pull request that a person merges. Its entry holds no lease and no budget.

@@ -8,6 +8,7 @@ pub use wording::{HASH_PREFIX, HIDDEN_VALUE, without_hashes};
 use crate::ids::ServiceId;
 use crate::owner::ManagingTool;
 use crate::revert::Revert;
+use crate::steps::ObjectStep;
 use crate::time::Timestamp;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -121,6 +122,8 @@ pub struct Suspect {
 #[serde(rename_all = "snake_case")]
 pub enum WayBack {
     Revert(Revert),
+    /// The steps that put the suspected fields back to the workload's last good state, in order.
+    Restore(Vec<ObjectStep>),
     /// The change is a rollout or a scaling, which have their own remedies.
     OwnRemedy,
     /// A command for a person, because Picket does not write this kind.

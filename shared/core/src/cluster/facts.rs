@@ -212,9 +212,14 @@ pub struct ServiceFacts {
     /// The data that an action could erase or damage (I13).
     #[serde(default, skip_serializing_if = "KeptData::is_empty")]
     pub data: KeptData,
-    /// The digests of the reverts that are on offer for other services, and change this one too.
+    /// The digests of the reverts and steps that are on offer for other services, and change this
+    /// one too.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub shared_reverts: BTreeSet<Digest>,
+    /// The digests of the steps that put the service back to its last good state; at most
+    /// [`crate::steps::ATTESTED_MAX`].
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub restores: BTreeSet<Digest>,
 }
 
 const fn is_zero(count: &u32) -> bool {

@@ -62,6 +62,10 @@ pub struct Readings {
     /// Set while the workload fails and the observer suspects a change.
     #[serde(flatten, with = "crate::cluster_problem::failure_keys")]
     pub failure: Option<Box<crate::cluster_problem::SuspectedFailure>>,
+    /// The steps that would put the workload back to its last good state, for a person who asks.
+    /// Empty if it is in that state, or Picket cannot restore it.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub restore: Vec<crate::steps::ObjectStep>,
     /// Since when its requests have been slow or failing without a break. `None` if they are not
     /// now.
     #[serde(default, skip_serializing_if = "Option::is_none")]

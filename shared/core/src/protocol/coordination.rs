@@ -17,7 +17,7 @@ use crate::fleet::FleetChange;
 use crate::foreign::ForeignEvidence;
 use crate::ids::{AgentKind, ClusterName, EntryId, RequestId, ServiceId};
 use crate::invariants::Invariant;
-pub use crate::ledger_entry::{Choice, Choices, LedgerEntry};
+pub use crate::ledger_entry::{Choice, Choices, LedgerEntry, StepState};
 use crate::limits::Violation;
 use crate::manifest::AgentManifest;
 use crate::membership::MemberChange;

@@ -32,6 +32,13 @@ pub struct LedgerEntry {
     pub parent: Option<EntryId>,
     /// The undo of this entry, if there is one.
     pub child: Option<EntryId>,
+    /// For one step of a change of several objects: the entry of the whole change.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub step_of: Option<EntryId>,
+    /// For a change of several objects, or its undo, once it has begun: how far each of the action's
+    /// steps has got, in the action's order.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub steps: Vec<StepState>,
     pub work: Work,
     /// Digest of `work`. Approvals refer to it.
     pub digest: Digest,
@@ -97,6 +104,20 @@ pub struct LedgerEntry {
     pub choices: Option<Box<Choices>>,
 }
 
+/// How far one step of a change has got.
+#[derive(Copy, Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "snake_case")]
+pub enum StepState {
+    NotStarted,
+    Running,
+    Applied,
+    /// It had no effect, and never will.
+    Failed,
+    /// Nobody knows whether it took effect.
+    Unknown,
+    Undone,
+}
+
 /// A person's decision about an entry.
 #[derive(Copy, Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
@@ -129,6 +150,8 @@ impl LedgerEntry {
             state: EntryState::Denied,
             parent: None,
             child: None,
+            step_of: None,
+            steps: Vec::new(),
             digest: work.digest(),
             severity: proposal.severity,
             work,

@@ -1,6 +1,7 @@
 //! One file for each kind of action: its preconditions, its undo, its fields and its sentences.
 
 mod certificate;
+mod change;
 pub mod hardening;
 pub mod pod_level;
 pub mod quarantine;
@@ -59,6 +60,7 @@ impl RemediationKind {
             Self::Quarantine | Self::DenyTraffic | Self::QuarantinePod => quarantine::PROPERTIES,
             Self::Harden => hardening::PROPERTIES,
             Self::RevertChange => revert::PROPERTIES,
+            Self::Change => change::PROPERTIES,
         }
     }
 }
@@ -91,6 +93,7 @@ impl Remediation {
             Self::QuarantinePod { pod } => quarantine::describe_pod(style, pod),
             Self::Harden { changes } => hardening::describe(style, changes),
             Self::RevertChange { revert } => revert::describe(style, revert),
+            Self::Change { steps } => change::describe(style, steps),
         }
     }
 
@@ -122,6 +125,7 @@ impl Remediation {
             | Self::Quarantine
             | Self::DenyTraffic { .. }
             | Self::QuarantinePod { .. }
+            | Self::Change { .. }
             | Self::RevertChange { .. } => Err("this action does not set individual fields".into()),
         }
     }
