@@ -30,6 +30,8 @@ pub struct SimParameters {
     pub visitor_service: bool,
     /// Services that the cluster lacks. No other service may call them.
     pub omitted_services: &'static [&'static str],
+    /// Deployments that need a variable, a ConfigMap and their Service in order to serve.
+    pub configured_services: &'static [&'static str],
     /// The monitoring setup to simulate. `None` selects the demo's five-second setup, which is
     /// frequent and complete, so that incidents appear within seconds.
     pub emitter: Option<MonitoringSetup>,
@@ -83,6 +85,7 @@ impl Default for SimParameters {
             attack_path: false,
             visitor_service: false,
             omitted_services: &[],
+            configured_services: &[],
             emitter: None,
             pace: 1.0,
             warm_after_s: 24,

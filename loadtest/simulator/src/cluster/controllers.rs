@@ -75,7 +75,10 @@ impl SimCluster {
                 && pod.memory_bytes >= pod.memory_limit_bytes;
             match pod.phase {
                 ContainerPhase::Starting(until) if until <= self.now => {
-                    if self.image_does_not_start(&image) || self.is_hardened_too_much(at, pod) {
+                    if self.image_does_not_start(&image)
+                        || self.is_hardened_too_much(at, pod)
+                        || self.is_misconfigured(at, pod)
+                    {
                         self.crash_container(at, index, "Error");
                         let back_off = format!(
                             "Back-off restarting failed container {} in pod {name}",
@@ -322,7 +325,7 @@ impl SimCluster {
         self.log_event(at, None, "ScalingReplicaSet", body, Some(revision));
     }
 
-    fn replica_sets_of(&self, at: usize) -> Vec<Arc<Value>> {
+    pub(super) fn replica_sets_of(&self, at: usize) -> Vec<Arc<Value>> {
         let spec = &self.services[at].spec;
         let sets = self
             .store

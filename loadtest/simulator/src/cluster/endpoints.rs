@@ -8,7 +8,16 @@ impl SimCluster {
     /// Writes a service's `EndpointSlice`.
     pub(super) fn write_endpoints(&mut self, at: usize) {
         self.endpoints.resize_with(self.services.len(), Vec::new);
+        self.services[at].lacks_service = self.lacks_service(at);
         let service = &self.services[at];
+        let (name, namespace) = (service.spec.name, service.spec.namespace);
+        let slice = format!("{name}-1");
+        let key = ObjectKey::new("discovery.k8s.io/v1", "EndpointSlice", namespace, &slice);
+        if service.lacks_service {
+            self.endpoints[at].clear();
+            _ = self.store.delete(&key, None);
+            return;
+        }
         let pods: Vec<_> = service
             .pods
             .iter()
@@ -17,7 +26,6 @@ impl SimCluster {
         if self.endpoints[at] == pods {
             return;
         }
-        let (name, namespace) = (service.spec.name, service.spec.namespace);
         let of_pod = |pod: &crate::cluster::pod::Pod| {
             json!({
                 "addresses": [pod.ip()],
@@ -26,8 +34,6 @@ impl SimCluster {
             })
         };
         let endpoints: Vec<Value> = service.pods.iter().map(of_pod).collect();
-        let slice = format!("{name}-1");
-        let key = ObjectKey::new("discovery.k8s.io/v1", "EndpointSlice", namespace, &slice);
         if self
             .store
             .update(&key, |slice| slice["endpoints"] = json!(endpoints))

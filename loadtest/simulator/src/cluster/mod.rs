@@ -6,6 +6,7 @@
 
 pub(crate) mod background;
 mod certificates;
+pub mod configuration;
 pub mod controllers;
 mod daemon_sets;
 pub mod dependence;
@@ -221,10 +222,12 @@ impl SimCluster {
         }
         for at in 0..self.services.len() {
             let spec = self.services[at].spec.clone();
-            let mut objects = vec![
-                objects::deployment(&spec, "v1.0.0"),
-                dependence::default_service_object(&spec),
-            ];
+            let mut objects = if self.is_configured(at) {
+                configuration::initial_objects(&spec)
+            } else {
+                vec![objects::deployment(&spec, "v1.0.0")]
+            };
+            objects.push(dependence::default_service_object(&spec));
             if spec.volume_gib > 0 {
                 objects.push(objects::volume_claim(&spec));
             }

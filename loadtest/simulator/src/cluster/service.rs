@@ -81,6 +81,8 @@ pub struct ServiceState {
     pub certificate: Option<Certificate>,
     /// True if network policies keep all requests from the service.
     pub quarantined: bool,
+    /// True if no Service selects its pods.
+    pub lacks_service: bool,
     /// Slowly changing noise in the request rate.
     pub drift: f64,
     pub traffic: Traffic,
@@ -121,6 +123,7 @@ impl ServiceState {
             revision: 0,
             certificate: None,
             quarantined: false,
+            lacks_service: false,
             drift: 0.0,
             traffic: Traffic::default(),
             nominal: Traffic::default(),
@@ -137,6 +140,12 @@ impl ServiceState {
     #[must_use]
     pub fn ready_pod_count(&self) -> usize {
         self.pods.iter().filter(|pod| pod.is_ready()).count()
+    }
+
+    /// Returns true if no request reaches its pods.
+    #[must_use]
+    pub const fn is_cut_off(&self) -> bool {
+        self.quarantined || self.lacks_service
     }
 
     /// Finds a pod by its name, even if it was released.

@@ -108,7 +108,7 @@ impl SimCluster {
             let effect = &service.effect;
             let ingress = service.spec.ingress_rps * day * effect.load_factor + effect.extra_rps;
             rates[at] += ingress * (1.0 + service.drift + noise * white).max(0.0);
-            let alive = if service.quarantined || service.ready_pod_count() == 0 {
+            let alive = if service.is_cut_off() || service.ready_pod_count() == 0 {
                 0.0
             } else {
                 1.0
@@ -140,7 +140,7 @@ impl SimCluster {
                     .get(&callee)
                     .copied()
                     .unwrap_or((0.0, 0.0));
-                let cut = self.services[callee].quarantined
+                let cut = self.services[callee].is_cut_off()
                     || self.services[callee].ready_pod_count() == 0;
                 let failed = if cut {
                     1.0
@@ -169,7 +169,7 @@ impl SimCluster {
             .collect();
         let noise = self.parameters.rate_noise;
         let (cut, ready) = (
-            self.services[at].quarantined,
+            self.services[at].is_cut_off(),
             self.services[at].ready_pod_count(),
         );
         let rate = if cut { 0.0 } else { rate };

@@ -131,7 +131,7 @@ impl SimCluster {
         let ready: Vec<usize> = (0..self.services[at].pods.len())
             .filter(|p| self.services[at].pods[*p].is_ready())
             .collect();
-        if ready.is_empty() || self.services[at].quarantined || request.depth > CALL_DEPTH_MAX {
+        if ready.is_empty() || self.services[at].is_cut_off() || request.depth > CALL_DEPTH_MAX {
             return None;
         }
         let pod = ready[self.streams.telemetry.random_range(0..ready.len())];

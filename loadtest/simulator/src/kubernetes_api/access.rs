@@ -41,11 +41,13 @@ pub(super) struct Credentials {
     pub admin: Option<String>,
 }
 
-/// The identity that a token authenticates.
+/// The identity with which a request is made.
 #[derive(Copy, Clone, Debug, PartialEq, Eq)]
 pub(super) enum Role {
     Reader,
     Writer,
+    /// The account for general changes. It has no token.
+    Changer,
     Admin,
 }
 
@@ -64,7 +66,7 @@ struct RbacRule {
     verbs: Vec<String>,
 }
 
-/// Returns the rules of all ClusterRoles that are bound to service accounts.
+/// Returns the rules of all roles that are bound to service accounts.
 fn parse_user_rules(yaml: &str) -> Result<Vec<UserRule>, String> {
     let documents: Vec<Value> = serde_saphyr::from_multiple(yaml).map_err(|e| e.to_string())?;
     let mut granted = Vec::new();
@@ -74,10 +76,10 @@ fn parse_user_rules(yaml: &str) -> Result<Vec<UserRule>, String> {
     {
         let name = &binding["roleRef"]["name"];
         let role = documents.iter().find(|document| {
-            document["kind"] == "ClusterRole" && document["metadata"]["name"] == *name
+            document["kind"] == binding["roleRef"]["kind"] && document["metadata"]["name"] == *name
         });
         let rules: Vec<RbacRule> = serde_json::from_value(
-            role.ok_or_else(|| format!("there is no ClusterRole {name}"))?["rules"].clone(),
+            role.ok_or_else(|| format!("there is no role {name}"))?["rules"].clone(),
         )
         .map_err(|e| e.to_string())?;
         for subject in binding["subjects"].as_array().into_iter().flatten() {
@@ -124,7 +126,22 @@ impl Role {
         match self {
             Self::Reader => "system:serviceaccount:picket:observer",
             Self::Writer => "system:serviceaccount:picket:actuator",
+            Self::Changer => "system:serviceaccount:picket:changer",
             Self::Admin => "kubernetes-admin",
+        }
+    }
+
+    /// Returns the role that the header `Impersonate-User` asks for, or this one without it.
+    pub fn impersonate(self, headers: &HeaderMap, is_refused: bool) -> Result<Self, Status> {
+        let Some(user) = headers.get("impersonate-user") else {
+            return Ok(self);
+        };
+        let user = user.to_str().unwrap_or_default();
+        let is_allowed = !is_refused && self.is_allowed("impersonate", "", "serviceaccounts");
+        if is_allowed && user == Self::Changer.user_name() {
+            Ok(Self::Changer)
+        } else {
+            Err(Status::may_not_impersonate(self.user_name(), user))
         }
     }
 
@@ -143,7 +160,11 @@ impl Role {
     }
 
     /// Answers a SelfSubjectAccessReview.
-    pub fn answer_access_review(self, review: &Value) -> Result<Value, Status> {
+    pub fn answer_access_review(
+        self,
+        review: &Value,
+        refuses_impersonation: bool,
+    ) -> Result<Value, Status> {
         let attributes = &review["spec"]["resourceAttributes"];
         let text = |key: &str| attributes[key].as_str().unwrap_or_default();
         if !attributes.is_object() {
@@ -155,7 +176,8 @@ impl Role {
             "" => text("resource").to_owned(),
             sub => format!("{}/{sub}", text("resource")),
         };
-        let allowed = self.is_allowed(text("verb"), text("group"), &resource);
+        let allowed = self.is_allowed(text("verb"), text("group"), &resource)
+            && !(refuses_impersonation && text("verb") == "impersonate");
         let mut answer = review.clone();
         answer["kind"] = json!("SelfSubjectAccessReview");
         answer["apiVersion"] = json!("authorization.k8s.io/v1");

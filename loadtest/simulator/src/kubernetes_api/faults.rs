@@ -9,6 +9,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 #[derive(Clone, Debug, Default)]
 pub struct ApiFaults {
     watches_stall: Arc<AtomicBool>,
+    refuses_impersonation: Arc<AtomicBool>,
     expired: Arc<Mutex<Vec<String>>>,
 }
 
@@ -24,6 +25,15 @@ impl ApiFaults {
             .lock()
             .unwrap_or_else(PoisonError::into_inner)
             .push(format!("Bearer {token}"));
+    }
+
+    /// Keeps the actuator from the account for general changes, as after an upgrade.
+    pub fn refuse_impersonation(&self, refuse: bool) {
+        self.refuses_impersonation.store(refuse, Ordering::SeqCst);
+    }
+
+    pub(super) fn refuses_impersonation(&self) -> bool {
+        self.refuses_impersonation.load(Ordering::SeqCst)
     }
 
     pub(super) fn watches_are_stalled(&self) -> bool {

@@ -1,14 +1,15 @@
 //! The API server of a simulated cluster. It implements Kubernetes' paths, status codes, resource
 //! versions, dry runs and watches, so that real clients work unchanged.
 //!
-//! Authorization and admission use the manifests that Picket ships: `deploy/kubernetes/rbac.yaml`
-//! and `admission.yaml`.
+//! Authorization and admission use the manifests that Picket ships, in `deploy/kubernetes`. The
+//! actuator may impersonate the account for general changes, as in a new installation.
 //!
 //! Not supported: removal of fields that an apply omits, protobuf and YAML bodies, and subresources
 //! other than `eviction` and `scale`.
 
 mod access;
 mod admission;
+mod deletion;
 mod discovery;
 mod eviction;
 mod faults;

@@ -6,7 +6,7 @@ use super::ownership::{self, FieldWriter, Operation};
 use super::patch::{self, PatchError};
 use super::resource::{ResourcePath, Subresource};
 use super::selector::Selector;
-use super::status::{Status, status_details};
+use super::status::Status;
 use super::{admission, discovery, eviction, page, scale, validation, watch};
 use crate::SimCluster;
 use crate::objects::{ACTION_ID_ANNOTATION, annotation};
@@ -68,6 +68,7 @@ fn handle_request(
     if server.faults.has_expired(headers) {
         return Err(Status::unauthorized());
     }
+    let role = role.impersonate(headers, server.faults.refuses_impersonation())?;
     let Query(parameters) = Query::<QueryParameters>::try_from_uri(uri)
         .map_err(|e| Status::bad_request(format!("the query cannot be read: {e}")))?;
     if path == "/apis/authorization.k8s.io/v1/selfsubjectaccessreviews" {
@@ -76,7 +77,10 @@ fn handle_request(
         }
         return Ok((
             StatusCode::CREATED,
-            axum::Json(role.answer_access_review(&parse_json_body(body)?)?),
+            axum::Json(role.answer_access_review(
+                &parse_json_body(body)?,
+                server.faults.refuses_impersonation(),
+            )?),
         )
             .into_response());
     }
@@ -155,7 +159,7 @@ fn handle_request(
     }
 }
 
-fn parse_json_body(body: &[u8]) -> Result<Value, Status> {
+pub(super) fn parse_json_body(body: &[u8]) -> Result<Value, Status> {
     serde_json::from_slice(body).map_err(|e| {
         Status::bad_request(format!(
             "the body is not JSON, which is all that this server reads: {e}"
@@ -207,7 +211,7 @@ fn handle_get(
     Ok(axum::Json(shown).into_response())
 }
 
-fn object_key(place: &ResourcePath) -> ObjectKey {
+pub(super) fn object_key(place: &ResourcePath) -> ObjectKey {
     let (namespace, name) = (
         place.namespace.as_deref().unwrap_or_default(),
         place.name.as_deref().unwrap_or_default(),
@@ -220,7 +224,7 @@ fn object_key(place: &ResourcePath) -> ObjectKey {
     )
 }
 
-fn get_object(store: &ObjectStore, place: &ResourcePath) -> Result<Value, Status> {
+pub(super) fn get_object(store: &ObjectStore, place: &ResourcePath) -> Result<Value, Status> {
     let key = object_key(place);
     store
         .get(&key)
@@ -228,12 +232,24 @@ fn get_object(store: &ObjectStore, place: &ResourcePath) -> Result<Value, Status
         .ok_or_else(|| Status::not_found(place.resource, &key.name))
 }
 
+/// Fills in what a real server gives a new Service. A dry run reserves no address, and gets number 0.
+fn assign_address(service: &mut Value, number: u64) {
+    if let Some(spec) = service["spec"].as_object_mut() {
+        let [.., high, low] = number.to_be_bytes();
+        let assigned = json!(format!("10.96.{high}.{low}"));
+        let address = spec.entry("clusterIP").or_insert(assigned).clone();
+        spec.insert("clusterIPs".into(), json!([address]));
+        spec.entry("type").or_insert(json!("ClusterIP"));
+    }
+}
+
 /// One write request.
-struct WriteRequest<'a> {
-    role: Role,
-    place: &'a ResourcePath,
-    dry_run: bool,
-    manager: String,
+#[derive(Clone)]
+pub(super) struct WriteRequest<'a> {
+    pub role: Role,
+    pub place: &'a ResourcePath,
+    pub dry_run: bool,
+    pub manager: String,
 }
 
 impl WriteRequest<'_> {
@@ -260,6 +276,9 @@ impl WriteRequest<'_> {
             ));
         }
         self.update_owners(writer, None, &mut object, None)?;
+        if self.place.resource.kind == "Service" {
+            assign_address(&mut object, if self.dry_run { 0 } else { store.revision() });
+        }
         let refused = |error| Status::from_store_error(self.place.resource, error);
         let checked = store.check_create(object.clone()).map_err(refused)?;
         validation::validate(self.place.resource, &name, None, &object)?;
@@ -369,7 +388,7 @@ impl WriteRequest<'_> {
         Ok((StatusCode::CREATED, axum::Json(done)).into_response())
     }
 
-    fn admit(
+    pub(super) fn admit(
         &self,
         store: &ObjectStore,
         operation: &'static str,
@@ -483,50 +502,6 @@ impl WriteRequest<'_> {
             (*store.replace(new).map_err(refused)?).clone()
         };
         Ok(axum::Json(made).into_response())
-    }
-
-    fn delete(&self, store: &mut ObjectStore, body: &[u8]) -> Result<Response, Status> {
-        let options = if body.is_empty() {
-            Value::Null
-        } else {
-            parse_json_body(body)?
-        };
-        let old = get_object(store, self.place)?;
-        let wanted = |field: &str| options["preconditions"][field].as_str();
-        let stored = |field: &str| old["metadata"][field].as_str();
-        for field in ["uid", "resourceVersion"] {
-            if let Some(requested) =
-                wanted(field).filter(|requested| Some(*requested) != stored(field))
-            {
-                let current = stored(field).unwrap_or_default().to_owned();
-                let conflict = crate::store::StoreError::Conflict {
-                    key: object_key(self.place),
-                    current,
-                    requested: requested.to_owned(),
-                };
-                return Err(Status::from_store_error(self.place.resource, conflict));
-            }
-        }
-        self.admit(
-            store,
-            "DELETE",
-            self.place.name.as_deref().unwrap_or_default(),
-            Some(&old),
-            None,
-        )?;
-        if !self.dry_run {
-            store
-                .delete(&object_key(self.place), None)
-                .map_err(|error| Status::from_store_error(self.place.resource, error))?;
-        }
-        let mut details = status_details(
-            self.place.resource.group,
-            self.place.resource.plural,
-            self.place.name.as_deref(),
-        );
-        details["uid"] = old["metadata"]["uid"].clone();
-        let done = json!({"kind": "Status", "apiVersion": "v1", "metadata": {}, "status": "Success", "details": details});
-        Ok(axum::Json(done).into_response())
     }
 
     /// Sets the object's type, namespace and name from the path, and returns the name. Rejects an

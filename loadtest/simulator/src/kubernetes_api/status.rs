@@ -99,6 +99,15 @@ impl Status {
         Self::new(403, "Forbidden", message).with_details(place.resource, place.name.as_deref())
     }
 
+    pub fn may_not_impersonate(user: &str, other: &str) -> Self {
+        let name = other.rsplit(':').next().unwrap_or_default();
+        let message = format!(
+            "serviceaccounts \"{name}\" is forbidden: User \"{user}\" cannot impersonate resource \
+             \"serviceaccounts\" in API group \"\" in the namespace \"picket\""
+        );
+        Self::new(403, "Forbidden", message)
+    }
+
     /// 403 in the format of a built-in admission plugin.
     pub fn forbidden_because(resource: &Resource, name: &str, why: &str) -> Self {
         Self::new(

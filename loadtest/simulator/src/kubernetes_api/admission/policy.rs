@@ -3,11 +3,20 @@
 
 use super::AdmissionRequest;
 use cel::objects::{Key, Map};
-use cel::{Context, Program, Value as Cel};
+use cel::{Context, Env, Program, Value as Cel, extensions};
 use serde::Deserialize;
 use serde_json::Value;
 use std::collections::HashMap;
-use std::sync::Arc;
+use std::sync::{Arc, LazyLock};
+
+/// The libraries that Kubernetes 1.30 offers too.
+static LIBRARIES: LazyLock<Arc<Env>> = LazyLock::new(|| {
+    let mut env = Env::stdlib();
+    let added = env.add_extension(extensions::strings);
+    let added = added.and_then(|()| env.add_extension(extensions::sets));
+    added.expect("the libraries declare different functions");
+    Arc::new(env)
+});
 
 /// A policy that a binding enforces.
 pub(super) struct Policy {
@@ -60,7 +69,9 @@ pub(super) fn parse_policies(yaml: &str) -> Result<Vec<Policy>, String> {
 
 fn compile_expression(source: &Value) -> Result<Program, String> {
     let source = source.as_str().ok_or("an expression is missing")?;
-    Program::compile(source).map_err(|e| format!("{source}: {e}"))
+    LIBRARIES
+        .compile(source)
+        .map_err(|e| format!("{source}: {e}"))
 }
 
 fn array_items<'a>(spec: &'a Value, key: &str) -> impl Iterator<Item = &'a Value> {
@@ -138,7 +149,7 @@ impl Policy {
     /// # Errors
     /// Returns the message of the first validation that is false or cannot be evaluated.
     pub(super) fn admit(&self, given: &[(&'static str, Value)]) -> Result<(), String> {
-        let mut context = Context::default();
+        let mut context = Context::with_env(LIBRARIES.clone());
         for (name, value) in given {
             context
                 .add_variable(*name, value.clone())
