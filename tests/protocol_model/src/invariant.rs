@@ -134,7 +134,10 @@ impl Invariant {
             }
             Self::Revert => "a revert overwrites only the change that it takes back",
             Self::Named => "a plan writes and deletes only objects that it names or has created",
-            Self::Order => "the steps of a plan land in their order, and their undos in reverse",
+            Self::Order => {
+                "the steps of a plan land in their order; its undo patches in the same order, and \
+                 then deletes what the plan created"
+            }
             Self::Half => "a plan that ends without a page has applied all its steps, or left none",
             Self::Withdrawn => {
                 "a withdrawn action has no effect; only the current actuator can withdraw a permit"

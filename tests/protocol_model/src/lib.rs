@@ -37,7 +37,7 @@
 //! A playbook's standing approval exists from the start and allows one run. Giving it, caps and
 //! suspension are left to the state machine's tests.
 //!
-//! Plans of several steps, which Picket does not execute yet, have a state of their own in [`plan`].
+//! Plans of several steps have a state of their own in [`plan`].
 //!
 //! # Bounds
 //!
@@ -147,6 +147,8 @@
 //! | ParentHoldsLease | - | plan | I1 | 13 |
 //! | PlanNamesUid | - | deletion | NAMED | 5 |
 //! | FailureUndoes | - | plan | HALF | 8 |
+//! | UndoInOrder | - | plan and undo | ORDER | 23 |
+//! | UndoDeletesLast | - | plan and undo | ORDER | 21 |
 //! | KeptStepPages | - | deletion | HALF | 10 |
 //! | UnknownHalts | - | plan | HALF | 6 |
 //! | StopEndsPlan | - | plan and stop | STOP | 5 |

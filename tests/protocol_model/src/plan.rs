@@ -1,5 +1,5 @@
 //! A plan: several steps under one approval, each of which patches, creates or deletes one object.
-//! Picket does not execute plans yet; this is a model of their design.
+//! A restore deletes only in the undo of a creation.
 //!
 //! The search begins with the approval. A parent entry ([`parent`]) permits one child for each step
 //! and each undo, which the actuator ([`child`]) carries out in the [`cluster`].
@@ -68,6 +68,8 @@ pub enum PlanStep {
     /// The actuator crashes during a proof, after its write and before it records the result.
     CrashInProof(u8),
     Report(u8),
+    /// A user or a bad grade takes an applied plan back.
+    Undo,
     Person(u8, Interference),
     /// Another action gets the namespace's lease and the plan's share of the budget.
     OtherAction,
@@ -190,6 +192,9 @@ impl Model for PlanModel {
                 steps.extend(self.plan.people.iter().map(|change| Person(step, *change)));
             }
         }
+        if self.bounds.undos > 0 && s.parent == ParentState::Applied && !s.was_stopped {
+            steps.push(Undo);
+        }
         if self.bounds.other_leases > 0 && !self.holds_lease(s) {
             steps.push(OtherAction);
         }
@@ -218,6 +223,7 @@ impl Model for PlanModel {
             PlanStep::Prove(slot) => self.prove(s, slot),
             PlanStep::CrashInProof(slot) => self.crash_in_proof(s, slot),
             PlanStep::Report(slot) => self.report(s, slot),
+            PlanStep::Undo => s.parent = ParentState::Undoing,
             PlanStep::Person(step, change) => cluster::interfere(s, step, change),
             PlanStep::OtherAction => s.other_action_ran = true,
             PlanStep::Stop => self.stop(s),

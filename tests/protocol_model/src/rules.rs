@@ -131,8 +131,12 @@ pub enum Rule {
     ParentHoldsLease,
     /// A step requires the UID that the approver saw.
     PlanNamesUid,
-    /// After a failed step, the applied steps are undone, the last one first.
+    /// After a failed step, the applied steps are undone.
     FailureUndoes,
+    /// The undo of a plan patches in the plan's own order.
+    UndoInOrder,
+    /// The undo of a plan deletes what it created only after its patches.
+    UndoDeletesLast,
     /// A failed plan pages if a step stays: a deletion, or one whose undo would restore the fault.
     KeptStepPages,
     /// A step with an unknown result halts its plan and pages.
@@ -165,7 +169,7 @@ pub enum Rule {
 }
 
 impl Rule {
-    pub const ALL: [Self; 67] = [
+    pub const ALL: [Self; 69] = [
         Self::M1,
         Self::M2,
         Self::M3,
@@ -220,6 +224,8 @@ impl Rule {
         Self::ParentHoldsLease,
         Self::PlanNamesUid,
         Self::FailureUndoes,
+        Self::UndoInOrder,
+        Self::UndoDeletesLast,
         Self::KeptStepPages,
         Self::UnknownHalts,
         Self::StopEndsPlan,

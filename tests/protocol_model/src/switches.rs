@@ -211,6 +211,20 @@ pub const ALL: &[RuleOffCase] = &[
     rule_off_case(Rule::ParentHoldsLease, &[], c::PLAN, Invariant::I1, 13),
     rule_off_case(Rule::PlanNamesUid, &[], c::DELETION, Invariant::Named, 5),
     rule_off_case(Rule::FailureUndoes, &[], c::PLAN, Invariant::Half, 8),
+    rule_off_case(
+        Rule::UndoInOrder,
+        &[],
+        c::PLAN_AND_UNDO,
+        Invariant::Order,
+        23,
+    ),
+    rule_off_case(
+        Rule::UndoDeletesLast,
+        &[],
+        c::PLAN_AND_UNDO,
+        Invariant::Order,
+        21,
+    ),
     rule_off_case(Rule::KeptStepPages, &[], c::DELETION, Invariant::Half, 10),
     rule_off_case(Rule::UnknownHalts, &[], c::PLAN, Invariant::Half, 6),
     rule_off_case(

@@ -22,8 +22,11 @@ const TIMEOUTS: Bounds = Bounds {
 const APPLIED: PlanWitness = ("all steps are applied", |_, s| {
     s.parent == ParentState::Applied
 });
-const UNDONE: PlanWitness = ("the plan is undone to its first step", |_, s| {
+const UNDONE: PlanWitness = ("the plan's first step is undone", |_, s| {
     s.parent == ParentState::Dropped && s.children[ACTIONS_MAX].landings > 0
+});
+const WHOLLY_UNDONE: PlanWitness = ("all steps are applied and undone", |_, s| {
+    s.parent == ParentState::Dropped && s.children.iter().all(|child| child.landings > 0)
 });
 const PAGED: PlanWitness = ("a failed plan pages for a step that stays", |_, s| {
     s.parent == ParentState::Paged
@@ -74,6 +77,24 @@ pub const PLAN_AND_STOP: Setup = Setup {
         ..TIMEOUTS
     },
     states_min: 5_500,
+    ..Setup::DEFAULTS
+};
+
+/// A restore as Picket makes it, which may be undone after its last step too.
+pub const PLAN_AND_UNDO: Setup = Setup {
+    name: "plan and undo",
+    plan: Some(Plan {
+        steps: &[Create, Patch, Patch],
+        people: ANYTHING,
+        witnesses: &[APPLIED, WHOLLY_UNDONE, STOPPED],
+    }),
+    bounds: Bounds {
+        foreign_writes: 1,
+        undos: 1,
+        stops: 1,
+        ..TIMEOUTS
+    },
+    states_min: 5_000,
     ..Setup::DEFAULTS
 };
 

@@ -168,7 +168,13 @@ impl PlanModel {
         let is_in_order = if is_undo(slot) {
             s.broken
                 .record_if(Invariant::Undo, content != Content::Planned);
-            (parent_of(slot) + 1..self.steps().end).all(|later| !self.remains(s, later))
+            // Pods that an undo restarts must read what the earlier undos have put back, and must
+            // still find what the plan has created.
+            let step = parent_of(slot);
+            let is_patch = |step: u8| self.operation(step) == Operation::Patch;
+            let comes_first = |&other: &u8| is_patch(other) && (other < step || !is_patch(step));
+            let mut earlier = self.steps().filter(comes_first);
+            earlier.all(|other| !self.remains(s, other))
         } else {
             s.broken
                 .record_if(Invariant::Revert, content != Content::Before);

@@ -76,11 +76,21 @@ impl PlanModel {
             || self.any_may_land(s)
     }
 
-    /// Returns the last applied step that is not undone yet.
+    /// Returns the applied step whose undo is next. A deletion comes first: it cannot be undone, so
+    /// everything stays.
     fn next_to_undo(&self, s: &PlanState) -> Option<u8> {
-        self.steps().rfind(|&step| {
+        let applied = self.steps().filter(|&step| {
             s.state_of(step) == ChildState::Applied
                 && s.state_of(undo_of(step)) != ChildState::Applied
+        });
+        applied.min_by_key(|&step| {
+            let rank = match self.operation(step) {
+                Operation::Delete => 0,
+                Operation::Create if self.rules.has(Rule::UndoDeletesLast) => 2,
+                Operation::Create | Operation::Patch => 1,
+            };
+            let is_reversed = !self.rules.has(Rule::UndoInOrder);
+            (rank, if is_reversed { u8::MAX - step } else { step })
         })
     }
 
@@ -104,7 +114,7 @@ impl PlanModel {
         }
     }
 
-    /// Leaves a step in place, and with it the earlier steps on which it may depend.
+    /// Leaves a step in place, and with it those whose undos would follow.
     pub(super) fn keep(&self, s: &mut PlanState, slot: u8) {
         if self.is_due_undo(s, slot) {
             self.end(s, Rule::KeptStepPages);

@@ -58,6 +58,7 @@ holds! {
     restore_with_journals_waived: c::RESTORE_WITHOUT_JOURNAL;
     plan: c::PLAN;
     plan_and_stop: c::PLAN_AND_STOP;
+    plan_and_undo: c::PLAN_AND_UNDO;
     creation: c::CREATION;
     deletion: c::DELETION;
     deletion_of_reused_name: c::DELETION_OF_REUSED_NAME;

@@ -128,6 +128,8 @@ necessary! {
     parent_keeps_the_lease: ParentHoldsLease;
     step_requires_the_approved_uid: PlanNamesUid;
     failed_step_undoes_the_plan: FailureUndoes;
+    undo_patches_in_order: UndoInOrder;
+    undo_deletes_last: UndoDeletesLast;
     kept_step_pages: KeptStepPages;
     unknown_step_halts_the_plan: UnknownHalts;
     stop_ends_a_plan: StopEndsPlan;
