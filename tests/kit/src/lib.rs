@@ -9,6 +9,7 @@ mod coordinator;
 pub mod http;
 mod launcher;
 mod ledger;
+mod restore;
 mod users;
 mod wait;
 
@@ -16,6 +17,7 @@ pub use command::{Outcome, Run, assert_has, assert_lacks, command, picket, progr
 pub use coordinator::ScriptedCoordinator;
 pub use launcher::{Launcher, files_below, free_address, free_port};
 pub use ledger::{APPROVAL_TTL_MS, Ledger, Submission, move_to, refusal};
+pub use restore::{RESTORE_NOISE, sample_restore};
 pub use wait::{Attempt, eventually, eventually_blocking, eventually_within};
 
 /// Returns true if tests may assert how fast something is, as they do under `--thorough`. A busy

@@ -4,6 +4,7 @@
 mod advice;
 mod clues;
 mod conclusion;
+mod diff;
 mod facts;
 mod figures;
 mod harm;
@@ -18,6 +19,7 @@ mod title;
 
 pub use advice::command_to_list;
 pub use conclusion::ConclusionWords;
+pub use diff::{FieldDiff, ObjectDiff, describe_report};
 pub use facts::describe_evidence;
 pub(crate) use figures::{count, format_size};
 pub use figures::{describe_deviation, format_number};
