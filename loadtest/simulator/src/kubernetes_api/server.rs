@@ -69,6 +69,11 @@ fn handle_request(
         return Err(Status::unauthorized());
     }
     let role = role.impersonate(headers, server.faults.refuses_impersonation())?;
+    if role == Role::Changer {
+        // The account appears with its first use, so that other runs keep their UIDs and versions.
+        let account = json!({"apiVersion": "v1", "kind": "ServiceAccount", "metadata": {"name": "changer", "namespace": "picket"}});
+        _ = server.lock().store.create(account);
+    }
     let Query(parameters) = Query::<QueryParameters>::try_from_uri(uri)
         .map_err(|e| Status::bad_request(format!("the query cannot be read: {e}")))?;
     if path == "/apis/authorization.k8s.io/v1/selfsubjectaccessreviews" {
@@ -279,12 +284,11 @@ impl WriteRequest<'_> {
         if self.place.resource.kind == "Service" {
             assign_address(&mut object, if self.dry_run { 0 } else { store.revision() });
         }
-        let refused = |error| Status::from_store_error(self.place.resource, error);
-        let checked = store.check_create(object.clone()).map_err(refused)?;
         validation::validate(self.place.resource, &name, None, &object)?;
         self.admit(store, "CREATE", &name, None, Some(&object))?;
+        let refused = |error| Status::from_store_error(self.place.resource, error);
         let made = if self.dry_run {
-            checked
+            store.check_create(object).map_err(refused)?
         } else {
             (*store.create(object).map_err(refused)?).clone()
         };
