@@ -107,7 +107,8 @@ impl Sealer {
     #[must_use]
     pub fn seal(&self, context: &str, value: &[u8]) -> String {
         let mut mac = hmac::Context::with_key(&self.nonces);
-        for part in [&context.len().to_be_bytes(), context.as_bytes(), value] {
+        let length = (context.len() as u64).to_be_bytes();
+        for part in [length.as_slice(), context.as_bytes(), value] {
             mac.update(part);
         }
         let mut nonce = [0; NONCE_LEN];
@@ -157,12 +158,34 @@ impl ActuatorKey {
         self.own.seal(context, value)
     }
 
+    /// Opens a value from any sender. Whoever knows the public key can have made it.
+    ///
     /// # Errors
     /// Returns [`SealingError::CannotOpen`] unless the value was sealed for this key and context.
     pub fn open(&self, context: &str, ciphertext: &str) -> Result<Vec<u8>, SealingError> {
+        self.open_from(None, context, ciphertext)
+    }
+
+    /// Opens only what [`Self::seal`] has made, so nobody else can have chosen the value.
+    ///
+    /// # Errors
+    /// Returns [`SealingError::CannotOpen`] unless this key sealed the value in this context.
+    pub fn open_own(&self, context: &str, ciphertext: &str) -> Result<Vec<u8>, SealingError> {
+        self.open_from(Some(self.public()), context, ciphertext)
+    }
+
+    fn open_from(
+        &self,
+        required_sender: Option<PublicKey>,
+        context: &str,
+        ciphertext: &str,
+    ) -> Result<Vec<u8>, SealingError> {
         let opened = || {
             let bytes = STANDARD.decode(ciphertext).ok()?;
             let (sender, rest) = bytes.split_first_chunk::<KEY_BYTES>()?;
+            if required_sender.is_some_and(|required| required.0.as_bytes() != sender) {
+                return None;
+            }
             let (nonce, sealed) = rest.split_first_chunk::<NONCE_LEN>()?;
             let parties = [sender.as_slice(), self.own.recipient.0.as_bytes()];
             let cipher = cipher(&self.secret, &(*sender).into(), parties);
@@ -202,6 +225,8 @@ mod tests {
         }
         assert_eq!(sealer.seal("env", b"1"), sealer.seal("env", b"1"));
         assert_ne!(key.digest(b"k7Qz"), other.digest(b"k7Qz"));
+        assert!(key.open_own("env", &key.seal("env", b"1")).is_ok());
+        assert!(key.open_own("env", &sealer.seal("env", b"1")).is_err());
     }
 
     #[test]

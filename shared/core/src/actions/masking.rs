@@ -3,8 +3,10 @@
 //!
 //! A masked field moves below [`MASKED`], where no object has a field.
 
+use crate::change::{ChangedObject, FieldPath, HASH_PREFIX};
 use crate::kinds::Fields;
 use crate::outcome::Receipt;
+use crate::steps::{Edit, SealedValue, Source};
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
 
@@ -207,6 +209,51 @@ impl Receipt {
         };
         [before, after].map(|fields| fields.into_iter().filter_map(field).collect())
     }
+}
+
+impl Edit {
+    /// Returns the true value that the edit writes, or `None` if it removes the field. `open` gets
+    /// a context and a ciphertext.
+    ///
+    /// # Errors
+    /// Returns why a hidden part is not known. The message quotes no value.
+    pub fn opened(
+        &self,
+        object: &ChangedObject,
+        open: impl Fn(&str, &str) -> Option<Vec<u8>>,
+    ) -> Result<Option<Value>, String> {
+        let Source::Earlier { value, sealed } = &self.to else {
+            return Ok(None);
+        };
+        let unknown = || format!("Picket does not have the earlier value of {}", self.path);
+        let mut value = value.parsed().ok_or_else(unknown)?;
+        for part in sealed {
+            let inner = part.path.0.strip_prefix(self.path.0.as_slice());
+            let inner = FieldPath(inner.ok_or_else(unknown)?.to_vec());
+            // A sealed part may only replace what the approver saw as hidden.
+            if !inner.get(&value).is_some_and(has_hash) {
+                return Err(unknown());
+            }
+            let text = open(&SealedValue::context(object, &part.path), &part.ciphertext);
+            let text = text.ok_or_else(|| {
+                format!(
+                    "the earlier value of {} was not sealed for this actuator, which may have \
+                     lost its key with its data folder. Set the value yourself",
+                    part.path
+                )
+            })?;
+            let opened = serde_json::from_slice(&text).map_err(|_| unknown())?;
+            inner.set(&mut value, Some(opened));
+        }
+        if has_hash(&value) {
+            return Err(unknown());
+        }
+        Ok(Some(value))
+    }
+}
+
+fn has_hash(value: &Value) -> bool {
+    value.to_string().contains(HASH_PREFIX)
 }
 
 fn masked_pointer(key: &str) -> Option<&str> {

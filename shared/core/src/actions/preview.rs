@@ -68,12 +68,16 @@ pub enum PreviewUpdate {
     },
 }
 
-/// The fields that a direct write changes, as the API server answered its dry run.
-#[derive(Clone, Debug)]
+/// The key under which the snapshot of a change's step has its [`DryRun`].
+pub const STEP_DRY_RUN: &str = "dry_run";
+
+/// The fields that a direct write changes, as the API server answered its dry run. Those of a
+/// change's step are masked already, and go by their paths.
+#[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct DryRun {
     pub before: Fields,
     pub after: Fields,
-    /// It covers the object's UID, so that a single value cannot be guessed.
+    /// It covers the object's UID, so that a single value cannot be guessed. That of a step is keyed.
     pub digest: Digest,
 }
 
@@ -81,6 +85,9 @@ impl DryRun {
     /// Returns `None` for a snapshot of anything but an object in Kubernetes.
     #[must_use]
     pub fn of(snapshot: &TargetSnapshot) -> Option<Self> {
+        if let Some(run) = snapshot.content.get(STEP_DRY_RUN) {
+            return Self::deserialize(run).ok();
+        }
         let target = snapshot.content.get("target")?;
         let after: Fields =
             serde_json::from_value(snapshot.content.get("expected")?.clone()).ok()?;

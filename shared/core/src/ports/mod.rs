@@ -30,6 +30,7 @@ use crate::limits::Violation;
 use crate::opinion::{ModelReply, ModelRequest};
 use crate::outcome::{Receipt, Report};
 use crate::pod_inspection::PodInspection;
+use crate::preview::{DryRun, Preview, STEP_DRY_RUN};
 use crate::proposal::{Proposal, Work};
 use crate::restore::JournaledAct;
 use crate::scope::{FencingToken, Scope};
@@ -105,24 +106,23 @@ pub struct TargetSnapshot {
     pub resource_version: String,
     /// The highest fencing token written to the object; `None` if it has none yet.
     pub token: Option<FencingToken>,
-    /// The complete object.
+    /// What the executor needs for the write and its proof. It stays in the actuator's journal.
     pub content: serde_json::Value,
 }
 
 impl TargetSnapshot {
-    /// Returns false if this is another change than the preview showed, or a commit that must be
-    /// approved and had no preview.
+    /// Returns false if this is another change than the preview showed, or if a step or a commit
+    /// that must be approved had no preview.
     #[must_use]
-    pub fn fits(&self, preview: Option<&crate::preview::Preview>) -> bool {
-        match preview {
-            Some(shown) => {
-                shown.digest.as_ref().map(|one| one.0.as_str())
-                    == self.content["diff_digest"].as_str()
-                    || crate::preview::DryRun::of(self)
-                        .is_some_and(|run| shown.digest == Some(run.digest))
-            }
-            None => self.content["needs_approval"] != true,
-        }
+    pub fn fits(&self, preview: Option<&Preview>) -> bool {
+        let is_step = self.content.get(STEP_DRY_RUN).is_some();
+        let Some(shown) = preview else {
+            return !is_step && self.content["needs_approval"] != true;
+        };
+        let digest = shown.digest.as_ref();
+        let commit_digest = self.content["diff_digest"].as_str();
+        (!is_step && digest.map(|digest| digest.0.as_str()) == commit_digest)
+            || DryRun::of(self).is_some_and(|run| digest == Some(&run.digest))
     }
 
     /// Returns the digest that the claim records.
