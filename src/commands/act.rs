@@ -10,7 +10,7 @@ use picket_core::ids::EntryId;
 use picket_core::ledger::EntryState;
 use picket_core::phase::HeldAutonomy;
 use picket_core::ports::Coordinator as _;
-use picket_core::words::ConclusionWords;
+use picket_core::words::{ConclusionWords, ObjectDiff};
 use std::time::Duration;
 
 /// Number of finished ledger entries to fetch in addition to the unfinished ones.
@@ -119,6 +119,9 @@ pub async fn run(wiring: &Wiring, command: &ActCommand) -> anyhow::Result<()> {
                     entry.work.action().sentence(),
                     entry.digest
                 );
+                for line in ObjectDiff::lines(&ObjectDiff::of_entry(&entry)) {
+                    println!("{line}");
+                }
                 super::gitops::print_preview(&entry);
             }
             let read = || super::conclusions::of_entry(wiring, &entry);
@@ -318,7 +321,7 @@ pub(super) async fn wait_for_entry(
 /// it, because it can still fail.
 #[must_use]
 pub fn describe_result(entry: &LedgerEntry) -> Option<String> {
-    match entry.state {
+    let result = match entry.state {
         EntryState::AwaitingApproval
         | EntryState::Approved
         | EntryState::Queued
@@ -332,7 +335,11 @@ pub fn describe_result(entry: &LedgerEntry) -> Option<String> {
             || "the action has started".to_owned(),
             |why| format!("not done: {why}"),
         )),
-    }
+    }?;
+    Some(match ObjectDiff::progress(entry) {
+        Some(steps) => format!("{result} ({steps})"),
+        None => result,
+    })
 }
 
 /// Prints the progress of STOP. STOP blocks new actions at once, but actions that an actuator has

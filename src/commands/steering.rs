@@ -16,7 +16,7 @@ use picket_core::incident_record::IncidentRecord;
 use picket_core::ports::Coordinator as _;
 use picket_core::steering::{Mute, Notes, Remark, SteeringStep};
 use picket_core::words::describe_state;
-use picket_core::words::{PagingWords, Undelivered};
+use picket_core::words::{ObjectDiff, PagingWords, Undelivered};
 use serde::Serialize;
 
 /// More than the ledger keeps.
@@ -177,6 +177,9 @@ struct Steps {
     notes: Vec<Remark>,
     may_lack_notes: bool,
     requests: Vec<LedgerEntry>,
+    /// What the agent's own repair changes.
+    #[serde(skip)]
+    diff: Vec<ObjectDiff>,
 }
 
 impl Steps {
@@ -198,6 +201,10 @@ impl Steps {
         notes.kept.retain(is_own);
         let mut acknowledgements = status.steering.acknowledgements.iter().cloned();
         let mut requests = client.entries(ALL_ENTRIES).await?;
+        let repair = requests.iter().find(|entry| {
+            Some(&entry.id) == record.entry.as_ref() && !entry.proposal.is_requested()
+        });
+        let diff = repair.map(ObjectDiff::of_entry).unwrap_or_default();
         requests.retain(|one| {
             one.proposal.is_requested()
                 && one.parent.is_none()
@@ -209,6 +216,7 @@ impl Steps {
             may_lack_notes: notes.dropped_until >= Some(onset),
             notes: notes.kept,
             requests,
+            diff,
         })
     }
 }
@@ -235,6 +243,15 @@ impl Responses {
         };
         let signed = |one: &Remark| format!("by {} at {}", one.by, one.at.to_rfc3339());
         let mut lines = Vec::new();
+        let indented = |diff: &[ObjectDiff]| {
+            ObjectDiff::lines(diff)
+                .into_iter()
+                .map(|line| format!("  {line}"))
+        };
+        if !steps.diff.is_empty() {
+            lines.push("change:".to_owned());
+            lines.extend(indented(&steps.diff));
+        }
         if let Some(one) = &steps.acknowledgement {
             lines.push(format!("acknowledged: {}", signed(one)));
         }
@@ -251,6 +268,7 @@ impl Responses {
             let by = by.map_or("", String::as_str);
             let (action, state) = (one.work.action().sentence(), describe_state(one.state));
             lines.push(format!("request: {} by {by}, {action}: {state}", one.id));
+            lines.extend(indented(&ObjectDiff::of_entry(one)));
             if let Some(grade) = &one.outcome {
                 lines.push(format!(
                     "  {}: {}",

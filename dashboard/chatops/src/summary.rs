@@ -11,11 +11,10 @@ use crate::bridge::pending::MessageSubject;
 use crate::text::sanitize_line;
 use crate::words::{self, TitlePrefix};
 use fields::{
-    describe_actuator_report, describe_cost, describe_evidence, describe_outcome, describe_risk,
-    violation_reasons,
+    describe_actuator_report, describe_cost, describe_diff, describe_evidence, describe_outcome,
+    describe_risk, describe_steps, violation_reasons,
 };
 use picket_core::alert::is_web_link;
-use picket_core::change::FieldValue;
 use picket_core::coordination::LedgerEntry;
 use picket_core::ids::EntryId;
 use picket_core::ledger::EntryState;
@@ -48,7 +47,7 @@ pub struct MessageContent {
     pub title: String,
     /// The explanation for the approver, or the action's result; may be empty.
     pub body: String,
-    /// Labels and values, at most ten.
+    /// Labels and values, at most ten. Only a list, such as a diff, has several lines.
     pub facts: Vec<(&'static str, String)>,
     /// When the approval request expires, in coordinator time.
     pub until: Option<Timestamp>,
@@ -380,33 +379,7 @@ fn approval_request_summary(entry: &LedgerEntry, now: Timestamp) -> MessageConte
         let named = format!("the language model {model}");
         facts.push(("Named by", sanitize_line(&named, FIELD_VALUE_CHARS_MAX)));
     }
-    if let Some(preview) = entry.preview.as_ref().filter(|one| !one.diff.is_empty()) {
-        let lines = preview
-            .diff
-            .lines()
-            .filter(|line| line.starts_with(['-', '+']) && !line.starts_with("--- "));
-        let lines: Vec<_> = lines
-            .map(|line| line.trim_start_matches("+++ b/"))
-            .collect();
-        facts.push((
-            "Change",
-            sanitize_line(&lines.join(" | "), FIELD_VALUE_CHARS_MAX),
-        ));
-    } else if let Some(revert) = entry.work.action().remediation.revert() {
-        let text = |value: &FieldValue| {
-            value
-                .parsed()
-                .map_or_else(|| "(none)".to_owned(), |value| value.to_string())
-        };
-        let fields = revert.fields.iter();
-        let lines: Vec<_> = fields
-            .map(|one| format!("{}: {} → {}", one.path, text(&one.after), text(&one.before)))
-            .collect();
-        facts.push((
-            "Restores",
-            sanitize_line(&lines.join("; "), FIELD_VALUE_CHARS_MAX),
-        ));
-    }
+    facts.extend(describe_diff(entry).map(|lines| ("Change", lines)));
     if let Some(deadline) = entry.deadline {
         facts.push((
             "Request expires in",
@@ -448,7 +421,7 @@ fn page_summary(entry: &LedgerEntry) -> MessageContent {
     } else if entry.state == EntryState::Settled
         && entry.was_applied()
         && entry.child.is_none()
-        && entry.work.action().kind().reversibility() != picket_core::action::Reversibility::None
+        && entry.work.action().effects().undo != picket_core::action::Reversibility::None
     {
         let id = &entry.id;
         format!(
@@ -468,6 +441,7 @@ fn page_summary(entry: &LedgerEntry) -> MessageContent {
     let facts = &mut page.facts;
     facts.push(("Cause", entry.proposal.describe_cause()));
     facts.extend(describe_actuator_report(entry).map(|text| ("Reported", text)));
+    facts.extend(describe_steps(entry).map(|lines| ("Steps", lines)));
     facts.extend(describe_outcome(entry).map(|text| ("Result", text)));
     let is_refused = |one: &Violation| one.rule == LimitRule::NotPossible;
     if (entry.state == EntryState::Settled && !entry.violations.is_empty())
@@ -508,6 +482,7 @@ fn decided_request_summary(entry: &LedgerEntry) -> MessageContent {
     }
     facts.extend(describe_outcome(entry).map(|text| ("Result", text)));
     facts.extend(describe_actuator_report(entry).map(|text| ("Reported", text)));
+    facts.extend(describe_steps(entry).map(|lines| ("Steps", lines)));
     facts.extend(
         entry
             .history

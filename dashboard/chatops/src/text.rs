@@ -2,6 +2,13 @@
 
 use picket_core::visible;
 
+/// With its label and its last line, a list then fits into a field of Slack or Teams, which has 2000.
+const LIST_BYTES_MAX: usize = 1700;
+/// One long value must not push all other lines out of a list.
+const LIST_LINE_CHARS_MAX: usize = 200;
+/// The length of `&amp;`, the longest escape.
+const ESCAPE_BYTES_MAX: usize = 5;
+
 /// Reduces a text to one line of at most `max` characters. Removes control and invisible
 /// characters, collapses white space, and inserts word joiners into addresses, so that clients do
 /// not turn them into links.
@@ -31,6 +38,36 @@ pub fn sanitize_line(text: &str, max: usize) -> String {
                 .collect::<String>(),
         )
     }
+}
+
+/// Joins as many lines as fit into a message, and says how many do not. It keeps their spaces, which
+/// may be the difference between two lines.
+#[must_use]
+pub fn sanitize_list(lines: &[String]) -> String {
+    let (mut shown, mut bytes, mut whole) = (Vec::new(), 0, 0);
+    for line in lines {
+        let mut line = visible::line(line);
+        let end = line.char_indices().nth(LIST_LINE_CHARS_MAX);
+        if let Some((end, _)) = end {
+            line.replace_range(end.., "…");
+        }
+        let line = disable_links(&line);
+        bytes += line.len() + 1 + line.matches(['&', '<', '>']).count() * ESCAPE_BYTES_MAX;
+        if bytes > LIST_BYTES_MAX {
+            break;
+        }
+        whole += usize::from(end.is_none());
+        shown.push(line);
+    }
+    if whole < lines.len() {
+        shown.push(format!(
+            "Lines that are cut or left out here: {} of {}. Read the whole change on the dashboard \
+             before you approve it.",
+            lines.len() - whole,
+            lines.len()
+        ));
+    }
+    shown.join("\n")
 }
 
 fn disable_links(line: &str) -> String {

@@ -1,23 +1,27 @@
-//! Describes an action as a change from the present value to the new one.
+//! Describes an action as a table of old and new values. They come from the edits that it names, from
+//! its receipt, or from the fields that the executors would set in what is known of its target.
 
-use crate::entry_view::{changed_fields, receipt_of_report};
+use crate::entry_view::receipt_of_report;
 use crate::wire::Change;
 use picket_core::action::{Action, Remediation};
-use picket_core::change::{
-    FieldChange, FieldValue, HIDDEN_VALUE, PathStep, WayBack, without_hashes,
-};
+use picket_core::action_query::ActionReview;
+use picket_core::change::{FieldChange, PathStep, WayBack};
 use picket_core::coordination::LedgerEntry;
 use picket_core::incident_record::IncidentRecord;
+use picket_core::kinds::{Fields, Target, values_at};
 use picket_core::ledger::EntryState;
 use picket_core::masking::TEMPLATE;
 use picket_core::outcome::Receipt;
 use picket_core::ports::Readings;
 use picket_core::proposal::Work;
-use picket_core::quantity::{format_bytes, format_millicores};
-use serde_json::Value;
+use picket_core::quantity::format_bytes;
+use picket_core::requests::Requested;
+use picket_core::words::{FieldDiff, ObjectDiff, describe_repair};
+use serde_json::{Value, json};
+use std::collections::BTreeMap;
 
-/// The ends of the JSON pointers in a receipt, and their names.
-const FIELDS: [(&str, &str); 10] = [
+/// The ends of JSON pointers, and their names. Other fields of a pod go by their keys.
+const NAMES: [(&str, &str); 10] = [
     ("/spec/resources/limits/memory", "pod's memory limit"),
     ("/spec/resources/requests/memory", "pod's memory request"),
     ("/limits/memory", "memory limit"),
@@ -29,50 +33,7 @@ const FIELDS: [(&str, &str); 10] = [
     ("/storage", "volume size"),
     ("/image", "image"),
 ];
-const UNKNOWN: &str = "not known";
-
-/// Returns what the actuator or a pull request changes.
-fn receipt_of(entry: &LedgerEntry) -> Option<&Receipt> {
-    let written = entry.report.as_ref().and_then(receipt_of_report);
-    written.or(entry.pull_request().map(|one| &one.receipt))
-}
-
-/// Returns the values that an action replaces, if the incident's diagnosis is about that action.
-fn readings_in(record: &IncidentRecord, action: &Action) -> Option<Readings> {
-    if record.diagnosis.as_ref()?.verdict.remedy()?.1 != action {
-        return None;
-    }
-    let (details, mut known) = (record.details(), Readings::default());
-    let one_back = details
-        .previous_revision
-        .or_else(|| Some(details.release.as_ref()?.revision? - 1));
-    match &action.remediation {
-        Remediation::SetMemoryLimit { container, .. } => {
-            let api = details
-                .api
-                .as_deref()
-                .filter(|_| record.incident.service == action.service);
-            let reported = api.and_then(|api| api.pods.as_ref()?.reached_limit_bytes);
-            known.memory_limit_bytes = reported.or(details.reached_limit_bytes);
-            known.container = Some(container.clone());
-        }
-        Remediation::Rollback { to_revision } if Some(*to_revision) == one_back => {
-            let own = record
-                .suspects
-                .iter()
-                .filter(|one| one.workload == action.service && one.way_back == WayBack::OwnRemedy);
-            let mut fields = own.max_by_key(|one| one.change.at)?.change.fields.clone();
-            let template = PathStep::Key("template".to_owned());
-            fields.retain(|field| field.path.0.contains(&template));
-            for field in &mut fields {
-                std::mem::swap(&mut field.before, &mut field.after);
-            }
-            known.circumstances.history.rollbacks = vec![(*to_revision, fields)];
-        }
-        _ => {}
-    }
-    Some(known)
-}
+const POD: &str = "/spec/template/spec/";
 
 /// `present` is what the observer reads now, and `record` the entry's incident.
 pub fn describe_change(
@@ -80,239 +41,263 @@ pub fn describe_change(
     present: Option<&Readings>,
     record: Option<&IncidentRecord>,
 ) -> Vec<Change> {
-    let written = receipt_of(entry).map(changed_fields).unwrap_or_default();
-    let named = written.iter().filter_map(|change| {
-        let (_, name) = FIELDS
-            .iter()
-            .find(|(end, _)| change.field.ends_with(*end))?;
-        Some(Change {
-            field: (*name).to_owned(),
-            ..change.clone()
-        })
-    });
-    let named: Vec<_> = named
-        .filter(|change| change.before != change.after)
-        .collect();
-    // A receipt's fields do not say which container they belong to, and a revert has all values.
-    let remediation = &entry.work.action().remediation;
-    if !named.is_empty()
-        && remediation.request_changes().is_empty()
-        && remediation.revert().is_none()
-    {
-        return named;
-    }
+    let (action, is_undo) = (entry.work.action(), entry.parent.is_some());
     // Once the action has begun, the present value is no longer the one before it.
-    let is_ahead = matches!(
-        entry.state,
-        EntryState::AwaitingApproval
-            | EntryState::Queued
-            | EntryState::Approved
-            | EntryState::Permitted
-    );
-    let recorded = record.and_then(|record| readings_in(record, entry.work.action()));
-    let (recorded, is_undo) = (recorded.unwrap_or_default(), entry.parent.is_some());
-    let present = present
-        .filter(|_| is_ahead && !is_undo)
-        .unwrap_or(&recorded);
-    let mut changes = replaced_template(entry).unwrap_or_else(|| plan(remediation, present));
-    if is_undo {
-        for change in &mut changes {
-            std::mem::swap(&mut change.before, &mut change.after);
+    let is_ahead = !is_undo
+        && matches!(
+            entry.state,
+            EntryState::AwaitingApproval
+                | EntryState::Queued
+                | EntryState::Approved
+                | EntryState::Permitted
+        );
+    let objects = ObjectDiff::of_entry(entry);
+    if !objects.is_empty() {
+        return object_rows(objects, is_undo, is_ahead && action.replaces_pods());
+    }
+    let mut fields = receipt_of(entry).map(written_fields).unwrap_or_default();
+    if fields.is_empty() {
+        let recorded = record.and_then(|record| readings_in(record, action));
+        if let Some(known) = present.filter(|_| is_ahead).or(recorded.as_ref()) {
+            fields = planned_fields(action, known);
         }
     }
-    changes
+    let mut rows = with_effects(action, fields, is_ahead);
+    if is_undo {
+        for row in &mut rows {
+            std::mem::swap(&mut row.before, &mut row.after);
+        }
+    }
+    rows
 }
 
-/// Describes what a rollback has changed. For an undo, that is its parent's change.
-fn replaced_template(entry: &LedgerEntry) -> Option<Vec<Change>> {
-    template_diff(match &entry.work {
-        Work::Undo { receipt, .. } => receipt,
-        Work::Do { .. } => receipt_of(entry)?,
-    })
-}
-
-fn template_diff(receipt: &Receipt) -> Option<Vec<Change>> {
-    let [old, new] = receipt.shown_fields();
-    let fields = picket_inventory::template_changes(old.get(TEMPLATE)?, new.get(TEMPLATE)?);
-    (!fields.is_empty()).then(|| fields.iter().map(describe_field).collect())
+/// Describes an action that a person considers.
+pub fn describe_reviewed(review: &ActionReview) -> Vec<Change> {
+    let action = &review.action;
+    let objects = ObjectDiff::of_action(action);
+    if !objects.is_empty() {
+        // The review lists the effects of each object beside the table.
+        return object_rows(objects, false, false);
+    }
+    let fields = review.changes.iter().map(FieldDiff::of);
+    with_effects(action, fields.collect(), true)
 }
 
 /// Describes a recorded change of a field. An absent value is empty.
 pub fn describe_field(field: &FieldChange) -> Change {
-    let text = |value: &FieldValue| match value.parsed() {
-        None => String::new(),
-        // A text that could be another value keeps its quotes, since "80" differs from 80.
-        Some(Value::String(text))
-            if !text.is_empty() && serde_json::from_str::<Value>(&text).is_err() =>
-        {
-            without_hashes(&text)
-        }
-        Some(other) => without_hashes(&format!("{other:#}")),
-    };
-    let (before, mut after) = (text(&field.before), text(&field.after));
-    if after == before && after == HIDDEN_VALUE {
-        "(changed)".clone_into(&mut after);
-    }
+    to_change(FieldDiff::of(field))
+}
+
+fn to_change(diff: FieldDiff) -> Change {
     Change {
-        field: field_name(&field.path.0),
-        before,
-        after,
+        field: diff.field,
+        before: diff.before,
+        after: diff.after,
     }
 }
 
-/// Leaves out the levels that every workload has, as in `api › env › DB`.
-fn field_name(path: &[PathStep]) -> String {
-    const USUAL_LEVELS: [&str; 6] = [
-        "spec",
-        "template",
-        "jobTemplate",
-        "metadata",
-        "containers",
-        "value",
-    ];
-    let names = path.iter().filter_map(|step| match step {
-        PathStep::Key(key) if path.len() > 1 && USUAL_LEVELS.contains(&key.as_str()) => None,
-        PathStep::Key(name) | PathStep::Item { value: name, .. } => Some(name.as_str()),
-    });
-    names.collect::<Vec<_>>().join(" › ")
-}
-
-pub fn plan(remediation: &Remediation, now: &Readings) -> Vec<Change> {
-    let change = |field: &str, before: Option<String>, after: String| Change {
+fn row(field: &str, before: &str, after: &str) -> Change {
+    Change {
         field: field.to_owned(),
-        before: before.unwrap_or_else(|| UNKNOWN.to_owned()),
-        after,
-    };
-    let state = |field: &str, before: &str, after: &str| {
-        vec![change(field, Some(before.to_owned()), after.to_owned())]
-    };
-    let bytes = |value: Option<f64>| value.map(|bytes| format_bytes(bytes as u64));
-    // The readings describe the main container, unless they list the container by name.
-    let of_main = |container: &str, value: Option<f64>| {
-        value.filter(|_| now.container.as_deref() == Some(container))
-    };
-    let limit = |container: &str| {
-        let listed = now.containers.iter().find(|one| one.name == container);
-        let listed = listed.and_then(|one| one.memory_limit_bytes);
-        bytes(listed.or(of_main(container, now.memory_limit_bytes)))
-    };
-    match remediation {
-        Remediation::RolloutRestart => state("pods", "running", "replaced by a rollout"),
-        Remediation::Rollback { to_revision } => {
-            if let Some(fields) = now.circumstances.history.rollback_changes(*to_revision) {
-                return fields.iter().map(describe_field).collect();
-            }
-            let earlier = format!("an earlier release (revision {to_revision})");
-            state("pod template", "the latest release", &earlier)
-        }
-        Remediation::Scale { replicas, from } => {
-            let current = now.replicas_desired.unwrap_or(*from);
-            vec![change(
-                "replicas",
-                Some(current.to_string()),
-                replicas.to_string(),
-            )]
-        }
-        Remediation::SetMemoryLimit {
-            container,
-            limit_bytes,
-        } => {
-            vec![change(
-                "memory limit",
-                limit(container),
-                format_bytes(*limit_bytes),
-            )]
-        }
-        Remediation::SetResources {
-            container,
-            cpu_request_millicores,
-            memory_bytes,
-        } => {
-            let cores = of_main(container, now.cpu_request_cores);
-            let cpu = cores.map(|cores| format_millicores((cores * 1000.0).round() as u64));
-            let request = bytes(of_main(container, now.memory_request_bytes));
-            vec![
-                change(
-                    "CPU request",
-                    cpu,
-                    format_millicores(*cpu_request_millicores),
-                ),
-                change("memory request", request, format_bytes(*memory_bytes)),
-                change(
-                    "memory limit",
-                    limit(container),
-                    format_bytes(*memory_bytes),
-                ),
-            ]
-        }
-        Remediation::SetRequests { changes } => changes
-            .iter()
-            .map(|one| {
-                let field = format!("{} request of {}", one.resource, one.container);
-                let [from, to] = [one.from, one.to].map(|amount| one.resource.format(amount));
-                change(&field, Some(from), to)
-            })
-            .collect(),
-        Remediation::ExpandVolume { claim, size_bytes } => {
-            let volume = now.volumes.iter().find(|volume| volume.0 == *claim);
-            let size = bytes(volume.map(|volume| volume.1));
-            vec![change(
-                &format!("size of {claim}"),
-                size,
-                format_bytes(*size_bytes),
-            )]
-        }
-        Remediation::RenewCertificate { secret } => {
-            state(&format!("certificate {secret}"), "present", "newly issued")
-        }
-        Remediation::Quarantine => state(
-            "network traffic",
-            "allowed",
-            "blocked, unless a policy allows it",
-        ),
-        Remediation::DenyTraffic { cluster_wide } => {
-            let kind = if *cluster_wide {
-                "ClusterNetworkPolicy"
+        before: before.to_owned(),
+        after: after.to_owned(),
+    }
+}
+
+fn rollout_row() -> Change {
+    row("pods", "running", "replaced by a rollout")
+}
+
+fn object_rows(objects: Vec<ObjectDiff>, is_undo: bool, shows_rollout: bool) -> Vec<Change> {
+    let mut rows = Vec::new();
+    for diff in objects {
+        if diff.is_created {
+            let [before, after] = if is_undo {
+                ["exists", ""]
             } else {
-                "NetworkPolicy"
+                ["", "exists"]
             };
-            state(kind, "none", "denies the traffic of quarantined pods")
+            rows.push(row(&diff.object, before, after));
         }
-        Remediation::QuarantinePod { pod } => state(
-            &format!("pod {pod}"),
-            "serving",
-            "quarantined, and replaced",
-        ),
-        Remediation::Harden { changes } => changes
-            .iter()
-            .map(|one| change(&one.field(), None, one.value().to_string()))
-            .collect(),
-        Remediation::RevertChange { revert } => {
-            let fields = revert.fields.iter().map(describe_field);
-            let mut changes: Vec<_> = fields
-                .map(|made| change(&made.field, Some(made.after), made.before))
-                .collect();
-            if revert.needs_restart {
-                changes.extend(plan(&Remediation::RolloutRestart, now));
-            }
-            changes
-        }
-        Remediation::SetReplicaBounds {
-            min, max, from_max, ..
-        } => {
-            let least = now.autoscaler.as_ref().map(|known| known.min.to_string());
-            vec![
-                change("least replicas", least, min.to_string()),
-                change("most replicas", Some(from_max.to_string()), max.to_string()),
-            ]
+        for mut field in diff.fields {
+            field.field = format!("{} › {}", diff.object, field.field);
+            rows.push(to_change(field));
         }
     }
+    rows.extend(shows_rollout.then(rollout_row));
+    rows
+}
+
+/// Adds the rollout. An action without known fields is shown by its own description.
+fn with_effects(action: &Action, fields: Vec<FieldDiff>, is_ahead: bool) -> Vec<Change> {
+    let mut rows: Vec<_> = fields.into_iter().map(to_change).collect();
+    // The page reverses the rows of an applied action to show its undo, which replaces pods too.
+    if action.replaces_pods() && (is_ahead || rows.is_empty()) {
+        rows.push(rollout_row());
+    }
+    if rows.is_empty() {
+        let description = describe_repair(action, None);
+        for object in action.objects() {
+            let name = format!("{} {}", object.kind, object.name);
+            rows.push(row(&name, "as before", &description));
+        }
+    }
+    rows
+}
+
+/// Returns what the actuator or a pull request changes. For an undo, that is its parent's change.
+fn receipt_of(entry: &LedgerEntry) -> Option<&Receipt> {
+    match &entry.work {
+        Work::Undo { receipt, .. } => Some(receipt),
+        Work::Do { .. } => {
+            let written = entry.report.as_ref().and_then(receipt_of_report);
+            written.or(entry.pull_request().map(|request| &request.receipt))
+        }
+    }
+}
+
+fn written_fields(receipt: &Receipt) -> Vec<FieldDiff> {
+    let [old, new] = receipt.shown_fields();
+    match old.get(TEMPLATE).zip(new.get(TEMPLATE)) {
+        Some((old, new)) => {
+            let fields = picket_inventory::template_changes(old, new);
+            fields.iter().map(FieldDiff::of).collect()
+        }
+        None => differences(&old, &new, ""),
+    }
+}
+
+fn planned_fields(action: &Action, now: &Readings) -> Vec<FieldDiff> {
+    // A rollback takes its values from another object.
+    if let Remediation::Rollback { to_revision } = action.remediation {
+        let fields = now.circumstances.history.rollback_changes(to_revision);
+        return fields.into_iter().flatten().map(FieldDiff::of).collect();
+    }
+    let object = &known_target(action, now);
+    let is_manifest = false;
+    let new = action.remediation.fields(Target {
+        object,
+        is_manifest,
+    });
+    let new = new.unwrap_or_default();
+    differences(&values_at(object, new.keys()), &new, "not known")
+}
+
+/// Returns the fields that differ and have a name. `missing` stands for an old value that is null.
+fn differences(old: &Fields, new: &Fields, missing: &str) -> Vec<FieldDiff> {
+    let text = |value: Option<&Value>, missing: &str| match value {
+        None | Some(Value::Null) => missing.to_owned(),
+        Some(Value::String(text)) => text.clone(),
+        Some(other) => other.to_string(),
+    };
+    let changed = new.keys().filter(|at| old.get(*at) != new.get(*at));
+    let diffs = changed.filter_map(|at| {
+        Some(FieldDiff {
+            field: field_name(at, new)?,
+            before: text(old.get(at), missing),
+            after: text(new.get(at), ""),
+        })
+    });
+    diffs.collect()
+}
+
+/// Writes, for example, `memory limit of app`. Returns `None` for Picket's own marks.
+fn field_name(pointer: &str, fields: &Fields) -> Option<String> {
+    let container = fields.iter().find_map(|(at, name)| {
+        let below = pointer.strip_prefix(at.strip_suffix("/name")?)?;
+        Some((below.strip_prefix('/')?, name.as_str()?))
+    });
+    let name = match NAMES.iter().find(|(end, _)| pointer.ends_with(end)) {
+        Some((_, name)) => (*name).to_owned(),
+        None => {
+            let keys = pointer.strip_prefix(POD)?;
+            container.map_or(keys, |(below, _)| below).replace('/', ".")
+        }
+    };
+    Some(match container {
+        Some((_, container)) => format!("{name} of {container}"),
+        None => name,
+    })
+}
+
+/// Builds one object with what the readings say of the workload, its autoscaler and the volume claim
+/// that the action names. Their fields do not overlap.
+fn known_target(action: &Action, now: &Readings) -> Value {
+    let main = now.container.as_deref().unwrap_or_default();
+    let (cpu, memory) = (Requested::Cpu, Requested::Memory);
+    let mut containers = BTreeMap::<String, Value>::new();
+    let mut set = |name: &str, list: &str, resource: Requested, units: Option<f64>| {
+        let container = containers.entry(name.to_owned());
+        let container = container.or_insert_with(|| json!({"name": name}));
+        if let Some(units) = units {
+            let amount = resource.format(resource.amount(units));
+            container["resources"][list][resource.key()] = amount.into();
+        }
+    };
+    set(main, "limits", memory, now.memory_limit_bytes);
+    set(main, "requests", memory, now.memory_request_bytes);
+    set(main, "requests", cpu, now.cpu_request_cores);
+    for listed in &now.containers {
+        set(&listed.name, "limits", memory, listed.memory_limit_bytes);
+    }
+    for request in &now.requests {
+        let units = request.amount as f64 / request.resource.per_unit();
+        set(
+            &request.container,
+            "requests",
+            request.resource,
+            Some(units),
+        );
+    }
+    let objects = action.objects();
+    let mut volumes = now.volumes.iter();
+    let volume = volumes.find(|(claim, ..)| objects.iter().any(|object| object.name == *claim));
+    let size = volume.map(|(_, bytes, ..)| format_bytes(*bytes as u64));
+    let containers: Vec<_> = containers.into_values().collect();
+    json!({"spec": {
+        "replicas": now.replicas_desired,
+        "minReplicas": now.autoscaler.as_ref().map(|autoscaler| autoscaler.min),
+        "maxReplicas": now.autoscaler.as_ref().map(|autoscaler| autoscaler.max),
+        "resources": {"requests": {"storage": size}},
+        "template": {"spec": {"containers": containers}},
+    }})
+}
+
+/// Returns what an incident has recorded of the values that its own repair replaces.
+fn readings_in(record: &IncidentRecord, action: &Action) -> Option<Readings> {
+    if record.diagnosis.as_ref()?.verdict.remedy()?.1 != action {
+        return None;
+    }
+    let (details, mut known) = (record.details(), Readings::default());
+    let api = details.api.as_deref();
+    let api = api.filter(|_| record.incident.service == action.service);
+    let reported = api.and_then(|api| api.pods.as_ref()?.reached_limit_bytes);
+    known.memory_limit_bytes = reported.or(details.reached_limit_bytes);
+    let resized = action.remediation.resized_containers();
+    known.container = resized.first().map(|name| (*name).to_owned());
+    let one_back = details
+        .previous_revision
+        .or_else(|| Some(details.release.as_ref()?.revision? - 1));
+    let releases = record.suspects.iter().filter(|suspect| {
+        suspect.workload == action.service && suspect.way_back == WayBack::OwnRemedy
+    });
+    let release = releases.max_by_key(|suspect| suspect.change.at);
+    if let Some((revision, release)) = one_back.zip(release) {
+        let mut fields = release.change.fields.clone();
+        let template = PathStep::Key("template".to_owned());
+        fields.retain(|field| field.path.0.contains(&template));
+        for field in &mut fields {
+            std::mem::swap(&mut field.before, &mut field.after);
+        }
+        known.circumstances.history.rollbacks = vec![(revision, fields)];
+    }
+    Some(known)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use serde_json::json;
+    use crate::entry_view::changed_fields;
 
     #[test]
     fn shows_what_a_rollback_changed_but_no_value_of_any_receipt() {
@@ -330,7 +315,11 @@ mod tests {
         for receipt in [earlier.clone(), earlier.masked()] {
             let line =
                 |change: &Change| format!("{} {} {}", change.field, change.before, change.after);
-            let lines: Vec<_> = template_diff(&receipt).unwrap().iter().map(line).collect();
+            let lines: Vec<_> = written_fields(&receipt)
+                .into_iter()
+                .map(to_change)
+                .map(|change| line(&change))
+                .collect();
             let expected = [
                 "api › image api:2 api:1",
                 "api › env › DB (hidden) (changed)",
@@ -338,6 +327,50 @@ mod tests {
             assert_eq!(lines, expected);
             let written: String = changed_fields(&receipt).iter().map(line).collect();
             assert!(written.starts_with(TEMPLATE) && !written.contains("k7Qz"));
+        }
+    }
+
+    #[test]
+    fn shows_any_kind_of_action_before_it_runs() {
+        let now = Readings {
+            container: Some("app".to_owned()),
+            cpu_request_cores: Some(0.5),
+            replicas_desired: Some(3),
+            volumes: vec![("data".to_owned(), f64::from(1 << 30), 0.0, 0.0)],
+            ..Readings::default()
+        };
+        let pods = "pods: running > replaced by a rollout";
+        let change = json!({"container": "app", "resource": "cpu", "from": 500, "to": 250});
+        for (remediation, expected) in [
+            (json!({"kind": "rollout_restart"}), vec![pods]),
+            (
+                json!({"kind": "scale", "replicas": 5, "from": 3}),
+                vec!["replicas: 3 > 5"],
+            ),
+            (
+                json!({"kind": "expand_volume", "claim": "data", "size_bytes": 2_u64 << 30}),
+                vec!["volume size: 1Gi > 2Gi"],
+            ),
+            (
+                json!({"kind": "set_requests", "changes": [change]}),
+                vec!["CPU request of app: 500m > 250m", pods],
+            ),
+            (
+                json!({"kind": "harden", "changes": [{"set": "not_privileged", "container": "app"}]}),
+                vec!["securityContext.privileged of app: not known > false", pods],
+            ),
+            (
+                json!({"kind": "quarantine_pod", "pod": "cart-1"}),
+                vec!["Pod cart-1: as before > Quarantine pod cart-1"],
+            ),
+        ] {
+            let action = Action {
+                service: picket_core::ids::ServiceId::new("east", "shop", "cart"),
+                remediation: serde_json::from_value(remediation).unwrap(),
+            };
+            let rows = with_effects(&action, planned_fields(&action, &now), true);
+            let line = |row: &Change| format!("{}: {} > {}", row.field, row.before, row.after);
+            assert_eq!(rows.iter().map(line).collect::<Vec<_>>(), expected);
         }
     }
 }

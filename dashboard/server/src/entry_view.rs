@@ -9,6 +9,7 @@ use picket_core::limits::LimitRule;
 use picket_core::outcome::{Containment, Outcome, Receipt, Report};
 use picket_core::phase::Phase;
 use picket_core::proposal::Work;
+use picket_core::words::{ObjectDiff, describe_report};
 use picket_dashboard_api::ask::Advice;
 
 /// Converts one ledger entry. `phase` is the agent's current autonomy phase, which is needed to
@@ -17,11 +18,12 @@ use picket_dashboard_api::ask::Advice;
 pub fn to_entry_view(entry: &LedgerEntry, phase: Option<Phase>) -> Entry {
     let action = entry.work.action();
     let undo = matches!(entry.work, Work::Undo { .. });
-    let reversibility = action.kind().reversibility();
+    let reversibility = action.effects().undo;
     let sentence = action.sentence();
     let cause = entry.proposal.describe_cause();
     let preview = entry.preview.as_deref();
     let waits = entry.state == EntryState::AwaitingApproval && !is_merged(entry);
+    let [patch, patch_lines] = describe_patch(entry);
     Entry {
         id: entry.id.to_string(),
         state: present_state(entry),
@@ -98,14 +100,8 @@ pub fn to_entry_view(entry: &LedgerEntry, phase: Option<Phase>) -> Entry {
             .collect(),
         deadline_ms: entry.deadline.map(|at| at.0),
         diff: Vec::new(),
-        patch: entry
-            .preview
-            .iter()
-            .map(|one| format!("{}\n\n{}", one.note, one.diff).trim().to_owned())
-            .collect(),
-        patch_lines: preview
-            .map(|one| patch_diff::changed_lines(&one.diff))
-            .unwrap_or_default(),
+        patch,
+        patch_lines,
         patch_note: preview
             .filter(|_| waits)
             .map(|one| one.note.clone())
@@ -119,6 +115,27 @@ pub fn to_entry_view(entry: &LedgerEntry, phase: Option<Phase>) -> Entry {
         saving_usd: entry.proposal.monthly_saving_usd,
         can: accepted_commands(entry),
     }
+}
+
+/// Returns the whole patch, and the lines that the card shows. For a change, those are its steps, each
+/// with its effects and its state.
+fn describe_patch(entry: &LedgerEntry) -> [String; 2] {
+    let preview = entry.preview.as_deref();
+    let (note, diff) = preview.map_or(("", ""), |preview| {
+        (preview.note.as_str(), preview.diff.as_str())
+    });
+    let whole = format!("{note}\n\n{diff}").trim().to_owned();
+    if entry.work.action().remediation.steps().is_empty() {
+        return [whole, patch_diff::changed_lines(diff)];
+    }
+    let objects = ObjectDiff::of_entry(entry);
+    // The question before an approval shows the table of fields and this, so it begins with the effects.
+    let headings: Vec<_> = objects.iter().map(ObjectDiff::heading).collect();
+    let whole = format!("{}\n\n{whole}", headings.join("\n"));
+    [
+        whole.trim().to_owned(),
+        ObjectDiff::lines(&objects).join("\n"),
+    ]
 }
 
 /// An undo of a settled entry changes only its child, and its page if the undo fails.
@@ -319,17 +336,6 @@ fn describe_report_and_fence(entry: &LedgerEntry) -> String {
     let waits = (entry.waits_for_fence() && entry.state != EntryState::Claimed)
         .then(|| "it keeps its lease until a fence blocks any delayed write".to_owned());
     said.into_iter().chain(waits).collect::<Vec<_>>().join("; ")
-}
-
-fn describe_report(report: &Report) -> String {
-    match report {
-        Report::Applied { receipt } => format!(
-            "applied to {} {}/{}",
-            receipt.object.kind, receipt.object.namespace, receipt.object.name
-        ),
-        Report::NoEffect { why } => format!("no effect: {why}"),
-        Report::CannotTell { why, .. } => format!("outcome unknown: {why}"),
-    }
 }
 
 pub(crate) const fn receipt_of_report(report: &Report) -> Option<&Receipt> {

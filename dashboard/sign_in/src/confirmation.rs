@@ -13,6 +13,7 @@ use picket_core::ids::EntryId;
 use picket_core::ledger::EntryState;
 use picket_core::ports::Coordinator as _;
 use picket_core::secret::Secret;
+use picket_core::words::ObjectDiff;
 
 /// What a user is about to approve.
 pub(crate) struct Pending {
@@ -77,6 +78,8 @@ impl SignInService {
                     ("Reason", entry.proposal.sentence.clone()),
                     ("Approved by", first.unwrap_or("nobody yet").to_owned()),
                 ];
+                let lines = ObjectDiff::lines(&ObjectDiff::of_entry(entry));
+                facts.extend(lines.into_iter().map(|line| ("Changes", line)));
                 if let Some(suggestion) = &entry.suggestion {
                     let shown = entry
                         .preview

@@ -33,13 +33,13 @@ impl RedactedAuditRecord {
 }
 
 /// Removes the field values of Kubernetes objects from an audit entry. They are recognized by their
-/// keys, which are JSON pointers.
+/// keys, which are JSON pointers. The hashes of hidden values go too.
 fn remove_object_contents(detail: &mut Value) {
     match detail {
         Value::Array(items) => items.iter_mut().for_each(remove_object_contents),
         Value::Object(fields) => {
             for (key, value) in fields {
-                if key.starts_with('/') {
+                if key.starts_with('/') || key == "redacted" {
                     *value = NOT_COPIED.into();
                 } else {
                     remove_object_contents(value);

@@ -7,7 +7,7 @@ use crate::retention::Retention;
 use crate::sql::KEY_BYTES_MAX;
 use crate::track_record::TrackRecordPoint;
 use picket_core::access::{Activity, Target};
-use picket_core::coordination::LedgerEntry;
+use picket_core::coordination::{LedgerEntry, StepState};
 use picket_core::finding_record::FindingRecord;
 use picket_core::foreign::ForeignEvidence;
 use picket_core::ids::{AgentKind, EntryId, IncidentId};
@@ -43,6 +43,9 @@ pub struct Decision {
     /// The entry that this one reverts, if it is an undo.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub undoes: Option<EntryId>,
+    /// How far each step of a change of several objects has got.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub steps: Vec<StepState>,
     /// The action that the agent proposed, and its reasons.
     pub proposal: Proposal,
     /// The input that the coordinator passed to the policy rules for this proposal.
@@ -99,6 +102,7 @@ impl Decision {
             state: entry.state,
             severity: entry.severity,
             undoes: entry.parent.clone(),
+            steps: entry.steps.clone(),
             proposal: entry.proposal.clone(),
             asked: entry.asked.as_deref().cloned(),
             violations: entry.violations.clone(),

@@ -13,6 +13,7 @@ const UNREDACTED_KEYS: &[&str] = &[
     "incident",
     "entry",
     "undoes",
+    "step_of",
     "merged_into",
     "agent",
     "fingerprint",
@@ -79,10 +80,16 @@ pub fn redact_texts(value: &mut Value) {
     match value {
         Value::String(text) => *text = RedactedProse::new(text).into(),
         Value::Array(items) => items.iter_mut().for_each(redact_texts),
-        Value::Object(fields) => fields
-            .iter_mut()
-            .filter(|(key, value)| !is_exempt_from_redaction(key, value))
-            .for_each(|(_, value)| redact_texts(value)),
+        Value::Object(fields) => {
+            for (key, value) in fields {
+                if key == "ciphertext" {
+                    // Only an actuator can open it, and none reads the store.
+                    *value = "[redacted: sealed]".into();
+                } else if !is_exempt_from_redaction(key, value) {
+                    redact_texts(value);
+                }
+            }
+        }
         _ => {}
     }
 }

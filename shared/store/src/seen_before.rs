@@ -177,6 +177,7 @@ const fn describe_remedy(kind: RemediationKind) -> &'static str {
         RemediationKind::ExpandVolume => "a larger volume",
         RemediationKind::RenewCertificate => "a new certificate",
         RemediationKind::RevertChange => "a revert of a change",
+        RemediationKind::Change => "a restore",
         other => other.as_str(),
     }
 }

@@ -1,4 +1,4 @@
-//! `picket restart | rollback | scale`: actions that a person asks for.
+//! `picket restart | rollback | scale | put-back`: actions that a person asks for.
 
 mod review;
 pub(super) mod workload;
@@ -65,6 +65,9 @@ pub enum RequestCommand {
         #[arg(long, value_name = "N")]
         replicas: Option<u32>,
     },
+    /// Ask Picket to restore a workload, with its Services and ConfigMaps, to the state in which it
+    /// last served well. You see the difference and its objections first.
+    PutBack(RequestOptions),
 }
 
 /// Runs the command.
@@ -79,6 +82,7 @@ pub async fn run(wiring: &Wiring, command: RequestCommand) -> anyhow::Result<()>
             to_revision,
         } => (options, WantedAction::Rollback { to_revision }),
         RequestCommand::Scale { options, replicas } => (options, WantedAction::Scale { replicas }),
+        RequestCommand::PutBack(options) => (options, WantedAction::Restore),
     };
     let client = user_client(wiring)?;
     let service = permitted_workload(&client, &options.workload).await?;

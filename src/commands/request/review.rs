@@ -6,6 +6,7 @@ use crate::setup::wiring::Wiring;
 use anyhow::{Context as _, anyhow, ensure};
 use picket_core::action_query::{ActionAnswer, ActionQuery, ActionReview};
 use picket_core::requested::RequestCheck;
+use picket_core::words::ObjectDiff;
 use picket_dashboard_api::routes;
 use picket_nats::JetStreamBus;
 use std::time::{Duration, Instant};
@@ -48,6 +49,7 @@ async fn ask_over_bus(
 /// Returns the lines that the person reads before the question.
 pub fn describe(review: &ActionReview, check: &RequestCheck) -> Vec<String> {
     let mut lines = vec![review.action.sentence()];
+    lines.extend(ObjectDiff::lines(&ObjectDiff::of_action(&review.action)));
     for one in &review.changes {
         for (sign, value) in [('-', &one.before), ('+', &one.after)] {
             lines.extend(

@@ -255,14 +255,20 @@ fn render_with_link(
             json!({ "type": "section", "text": plain_text_object(&summary.labelled_body(), SECTION_LENGTH_MAX) }),
         );
     }
-    let fields: Vec<_> = summary
-        .facts
-        .iter()
+    let facts = summary.facts.iter();
+    let (lists, facts): (Vec<_>, Vec<_>) = facts.partition(|(_, value)| value.contains('\n'));
+    let fields: Vec<_> = facts
+        .into_iter()
         .take(FIELDS_PER_SECTION_MAX)
         .map(|(label, value)| plain_text_object(&format!("{label}\n{value}"), FIELD_LENGTH_MAX))
         .collect();
     if !fields.is_empty() {
         blocks.push(json!({ "type": "section", "fields": fields }));
+    }
+    // A field has only half the width of a message.
+    for (label, lines) in lists {
+        let text = plain_text_object(&format!("{label}\n{lines}"), SECTION_LENGTH_MAX);
+        blocks.push(json!({ "type": "section", "text": text }));
     }
     let mut context = vec![plain_text_object(&summary.footer, CONTEXT_LENGTH_MAX)];
     if let Some(until) = summary.until {

@@ -33,7 +33,7 @@ pub(super) fn summarise(entry: &LedgerEntry) -> MessageContent {
     }
     let can_undo = entry.parent.is_none()
         && entry.child.is_none()
-        && action.kind().reversibility() != Reversibility::None;
+        && action.effects().undo != Reversibility::None;
     if can_undo {
         facts.push(("To undo it", format!("picket undo {}", entry.id)));
     }

@@ -1,11 +1,12 @@
 //! The values of the fields in a message about an entry.
 
-use super::{FIELD_VALUE_CHARS_MAX, LIST_ITEMS_MAX};
-use crate::text::sanitize_line;
+use super::{BODY_CHARS_MAX, FIELD_VALUE_CHARS_MAX, LIST_ITEMS_MAX};
+use crate::text::{sanitize_line, sanitize_list};
 use crate::words;
 use picket_core::coordination::LedgerEntry;
 use picket_core::limits::LimitRule;
 use picket_core::time::Timestamp;
+use picket_core::words::{ObjectDiff, describe_report};
 
 pub(super) fn violation_reasons(entry: &LedgerEntry) -> String {
     let reasons: Vec<_> = entry
@@ -27,16 +28,30 @@ pub(super) fn describe_outcome(entry: &LedgerEntry) -> Option<String> {
 }
 
 pub(super) fn describe_actuator_report(entry: &LedgerEntry) -> Option<String> {
-    use picket_core::outcome::Report;
-    let text = match entry.report.as_ref()? {
-        Report::Applied { receipt } => format!(
-            "applied to {} {}/{}",
-            receipt.object.kind, receipt.object.namespace, receipt.object.name
-        ),
-        Report::NoEffect { why } => format!("no effect: {why}"),
-        Report::CannotTell { why, .. } => format!("outcome unknown: {why}"),
-    };
+    let text = describe_report(entry.report.as_ref()?);
     Some(sanitize_line(&text, FIELD_VALUE_CHARS_MAX))
+}
+
+/// Returns what the approver agrees to: the steps of a change, or else the lines of the preview.
+pub(super) fn describe_diff(entry: &LedgerEntry) -> Option<String> {
+    let previewed = entry
+        .preview
+        .iter()
+        .flat_map(|preview| preview.diff.lines());
+    let mut lines: Vec<_> = previewed
+        .filter(|line| line.starts_with(['-', '+']) && !line.starts_with("--- "))
+        .map(|line| line.trim_start_matches("+++ b/").to_owned())
+        .collect();
+    if lines.is_empty() || !entry.work.action().remediation.steps().is_empty() {
+        lines = ObjectDiff::lines(&ObjectDiff::of_entry(entry));
+    }
+    (!lines.is_empty()).then(|| sanitize_list(&lines))
+}
+
+/// Returns the state of each step, once a change of several objects has begun.
+pub(super) fn describe_steps(entry: &LedgerEntry) -> Option<String> {
+    let progress = ObjectDiff::progress(entry)?;
+    Some(sanitize_line(&progress, BODY_CHARS_MAX))
 }
 
 /// Adds what the ledger knows to the costs that the agent has `told`.
@@ -48,7 +63,7 @@ pub(super) fn describe_cost(entry: &LedgerEntry, told: &str) -> String {
             format_count(pods, "pod")
         ),
     };
-    let undo = words::describe_reversibility(entry.work.action().kind().reversibility());
+    let undo = words::describe_reversibility(entry.work.action().effects().undo);
     format!("{told} {pods}Can be undone: {undo}.")
 }
 

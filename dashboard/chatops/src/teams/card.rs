@@ -23,13 +23,22 @@ pub fn render_with_link(summary: &MessageContent, link: Option<String>) -> Value
             "Default",
         ));
     }
-    let facts: Vec<_> = summary
-        .facts
-        .iter()
+    let facts = summary.facts.iter();
+    let (lists, facts): (Vec<_>, Vec<_>) = facts.partition(|(_, value)| value.contains('\n'));
+    let facts: Vec<_> = facts
+        .into_iter()
         .map(|(label, value)| json!({ "title": label, "value": escape_markdown(value) }))
         .collect();
     if !facts.is_empty() {
         body.push(json!({ "type": "FactSet", "facts": facts }));
+    }
+    // Markdown would turn the signs of a diff into bullets.
+    for (label, lines) in lists {
+        body.push(rich_text_block(
+            &format!("{label}\n{lines}"),
+            "Default",
+            "Default",
+        ));
     }
     body.push(rich_text_block(&summary.footer, "Small", "Lighter"));
     let mut content = json!({

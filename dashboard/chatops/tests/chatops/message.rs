@@ -13,13 +13,15 @@ use picket_chatops::slack::message::{MessageContext, entry_message, ephemeral_re
 use picket_chatops::summary::MessageContent;
 use picket_chatops::teams::card::render_with_link;
 use picket_core::action::{Action, Remediation};
-use picket_core::coordination::LedgerEntry;
+use picket_core::coordination::{LedgerEntry, StepState};
 use picket_core::ids::ServiceId;
 use picket_core::ledger::EntryState;
 use picket_core::limits::{LimitRule, Violation};
 use picket_core::outcome::{Outcome, Report};
+use picket_core::preview::Preview;
 use picket_core::proposal::Work;
 use picket_core::time::Timestamp;
+use picket_test_kit::{RESTORE_NOISE, assert_lacks, sample_restore};
 use proptest::prelude::*;
 use serde_json::{Value, json};
 use std::sync::LazyLock;
@@ -99,6 +101,54 @@ fn approval_request_contains_all_details() {
         "https://picket.example/#/entry/act-7",
     ] {
         assert!(text.contains(needed), "{needed} is missing in {text}");
+    }
+}
+
+#[test]
+fn restore_shows_its_diff_and_later_its_steps_but_no_hash() {
+    let mut entry = entry_awaiting_approval("act-7");
+    entry.proposal.action.remediation = sample_restore();
+    let action = entry.proposal.action.clone();
+    entry.work = Work::Do { action };
+    let kind = MessageKind::Ask;
+    for body in [
+        slack_body(kind, &entry),
+        teams_card(kind, &entry, START_TIME),
+    ] {
+        let start = "Change\nConfigMap settings\n- data › mode: fast\n+ data › mode: safe\n";
+        assert_says(&body, &[start, "DB: the value from before 14:02"]);
+        assert_lacks(&all_text(&body), &RESTORE_NOISE);
+    }
+    entry.steps = vec![StepState::Applied, StepState::Failed, StepState::NotStarted];
+    let page = slack_body(
+        MessageKind::Page,
+        &move_to(entry, EntryState::Indeterminate),
+    );
+    let steps =
+        "ConfigMap settings: applied; Service cart: not applied; Deployment cart: not started";
+    assert_says(&page, &[steps]);
+}
+
+#[test]
+fn long_diff_fits_and_says_that_it_is_cut() {
+    let mut entry = entry_awaiting_approval("act-7");
+    for text in HOSTILE_TEXTS {
+        let line = format!("+{}\n", text.replace('\n', " "));
+        for (diff, count) in [(line.repeat(300), 300), (line.trim_end().repeat(300), 1)] {
+            entry.preview = Some(Box::new(Preview {
+                diff,
+                ..Preview::default()
+            }));
+            let body = slack_body(MessageKind::Ask, &entry);
+            let card = teams_card(MessageKind::Ask, &entry, START_TIME);
+            check_body(&body);
+            check_card(&card);
+            let end = format!(
+                "of {count}. Read the whole change on the dashboard before you approve it."
+            );
+            assert_says(&body, &[end.as_str()]);
+            assert_says(&card, &[end.as_str()]);
+        }
     }
 }
 

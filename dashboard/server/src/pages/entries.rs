@@ -21,7 +21,6 @@ use picket_core::proposal::Work;
 use picket_core::time::Timestamp;
 use picket_dashboard_api::list::{ListQuery, Page};
 use picket_store::{Decision, RecordPage, StoreClient as _};
-use std::collections::BTreeMap;
 
 /// More than the number of ended entries that the ledger keeps.
 pub const WHOLE_LEDGER: usize = 10_000;
@@ -39,31 +38,24 @@ const SEARCHED: StoredList<Decision> = StoredList(|caller, query| {
 /// Returns what the store knows of an entry. It has no digest, so no command can name it.
 pub fn from_decision(decision: Decision) -> LedgerEntry {
     let action = decision.proposal.action.clone();
-    LedgerEntry {
-        id: decision.id,
-        state: decision.state,
-        work: match decision.undoes {
-            Some(_) => Work::Undo {
-                action,
-                receipt: Receipt::default(),
-            },
-            None => Work::Do { action },
+    let work = match decision.undoes {
+        Some(_) => Work::Undo {
+            action,
+            receipt: Receipt::default(),
         },
+        None => Work::Do { action },
+    };
+    LedgerEntry {
+        state: decision.state,
         parent: decision.undoes,
-        child: None,
+        steps: decision.steps,
         digest: Digest::default(),
         severity: decision.severity,
         cost_pods: decision.asked.as_ref().map_or(0, |asked| asked.cost_pods),
-        proposal: decision.proposal,
         violations: decision.violations,
         approved_by: decision.approved_by,
-        first_approved_by: None,
-        tokens: BTreeMap::new(),
-        actuator_epoch: None,
-        claim: None,
         fenced: true,
         asked: decision.asked.map(Box::new),
-        report: None,
         outcome: decision.outcome,
         requested_by: decision.requested_by,
         suggestion: decision.suggestion,
@@ -71,11 +63,8 @@ pub fn from_decision(decision: Decision) -> LedgerEntry {
         standing_approval_by: decision.standing_approval_by,
         obstacle: decision.obstacle,
         by_others: decision.by_others.map(Box::new),
-        paging: false,
-        preview: None,
         history: decision.history,
-        deadline: None,
-        choices: None,
+        ..LedgerEntry::new(decision.id, work, decision.proposal)
     }
 }
 

@@ -41,7 +41,7 @@ const REQUESTS: Switch = Switch {
     route: "allow-requests",
     subject: "Requests",
     in_history: "actions on request",
-    when_on: "Operators can restart, roll back and scale their workloads.",
+    when_on: "Operators can restart, roll back, scale and restore their workloads.",
     field: |policy| &mut policy.allow_requests,
 };
 

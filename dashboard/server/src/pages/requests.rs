@@ -9,16 +9,19 @@ use crate::mesh::{Mesh, with_timeout};
 use crate::view::View;
 use crate::wire::CommandResult;
 use axum::Json;
+use axum::http::StatusCode;
 use picket_core::access::{Permission, Target};
 use picket_core::action::{Action, Remediation, Reversibility};
 use picket_core::action_query::{ActionAnswer, ActionQuery, ActionReview, WantedAction};
 use picket_core::ids::AgentKind;
 use picket_core::limits::Violation;
-use picket_core::ports::{PortResult, Readings, TopicValue};
+use picket_core::ports::{PortResult, TopicValue};
 use picket_core::requested::{ActionRequest, RequestCheck};
 use picket_core::topics;
+use picket_core::words::ObjectDiff;
 use picket_dashboard_api::steering as api;
-
+use serde::Deserialize;
+use serde_json::{Value, json};
 use std::time::Duration;
 
 /// The agent answers in its next step, which a diagnosis can delay.
@@ -28,6 +31,16 @@ const CHECK_TIME: Duration = Duration::from_secs(10);
 const NO_ANSWER: &str =
     "the SRE agent did not answer, so Picket cannot review this; try again, or run `picket doctor`";
 
+/// A request as its review has returned it.
+#[derive(Deserialize)]
+pub struct ReviewedRequest {
+    #[serde(flatten)]
+    act: api::ActionRequest,
+    /// The digest of the action that the person saw. A restore needs it.
+    #[serde(default)]
+    digest: String,
+}
+
 fn to_query(caller: &Caller, act: &api::ActionRequest) -> Result<ActionQuery, Failure> {
     let (to_revision, replicas) = (act.to_revision, act.replicas);
     Ok(ActionQuery {
@@ -35,6 +48,7 @@ fn to_query(caller: &Caller, act: &api::ActionRequest) -> Result<ActionQuery, Fa
         wanted: match act.kind.as_str() {
             "restart" => WantedAction::Restart,
             "rollback" => WantedAction::Rollback { to_revision },
+            "restore" => WantedAction::Restore,
             "scale" if replicas > Some(0) => WantedAction::Scale { replicas },
             "scale" => {
                 return Err(lists::unknown_value(
@@ -42,7 +56,12 @@ fn to_query(caller: &Caller, act: &api::ActionRequest) -> Result<ActionQuery, Fa
                     "a whole number of at least 1",
                 ));
             }
-            _ => return Err(lists::unknown_value("kind", "restart, rollback or scale")),
+            _ => {
+                return Err(lists::unknown_value(
+                    "kind",
+                    "restart, rollback, scale or restore",
+                ));
+            }
         },
         incident: (!act.incident.is_empty()).then(|| act.incident.as_str().into()),
     })
@@ -116,19 +135,17 @@ fn describe(
     check: &RequestCheck,
 ) -> api::ActionReview {
     let reasons = |all: &[Violation]| Vec::from_iter(all.iter().map(|one| one.reason.clone()));
-    let mut changes = diff::plan(&review.action.remediation, &Readings::default());
+    let changes = diff::describe_reviewed(&review);
     request.stop_epoch = check.stop_epoch;
     match review.action.remediation {
-        Remediation::Rollback { to_revision } => {
-            request.to_revision = Some(to_revision);
-            if !review.changes.is_empty() {
-                changes = review.changes.iter().map(diff::describe_field).collect();
-            }
-        }
+        Remediation::Rollback { to_revision } => request.to_revision = Some(to_revision),
         Remediation::Scale { from, .. } => request.from = Some(from),
         _ => {}
     }
-    let mut consequences = review.costs;
+    let mut objects = ObjectDiff::of_action(&review.action);
+    objects.retain(|object| !object.effects.is_empty());
+    let mut consequences: Vec<_> = objects.iter().map(ObjectDiff::heading).collect();
+    consequences.extend(review.costs);
     consequences.extend(
         check
             .waits_for
@@ -137,7 +154,7 @@ fn describe(
     );
     for (applies, text) in [
         (
-            review.action.kind().reversibility() == Reversibility::None,
+            review.action.effects().undo == Reversibility::None,
             "This action cannot be undone",
         ),
         (
@@ -160,20 +177,17 @@ fn describe(
     }
 }
 
-pub async fn review(
-    caller: Caller,
-    Json(mut act): Json<api::ActionRequest>,
-) -> Reply<api::ActionReview> {
+pub async fn review(caller: Caller, Json(mut act): Json<api::ActionRequest>) -> Reply<Value> {
     let query = to_query(&caller, &act)?;
     let answer = ask_agent(&caller, &query).await?;
     let found = match answer.unwrap_or_else(|| Err(NO_ANSWER.to_owned())) {
         Ok(found) => found,
         Err(why) => {
-            return Ok(Json(api::ActionReview {
+            return Ok(Json(json!(api::ActionReview {
                 request: act,
                 refusals: vec![why],
                 ..api::ActionReview::default()
-            }));
+            })));
         }
     };
     // The store keeps an action only with the incident that it names.
@@ -192,10 +206,31 @@ pub async fn review(
         .mesh
         .check_request(caller.token.clone(), request, false);
     let check = with_timeout("the coordinator", CHECK_TIME, check).await?;
-    Ok(Json(describe(act, found, &check)))
+    let digest = found.action.digest();
+    let mut shown = json!(describe(act, found, &check));
+    shown["request"]["digest"] = json!(digest);
+    Ok(Json(shown))
 }
 
-pub async fn send(caller: Caller, Json(act): Json<api::ActionRequest>) -> Reply<CommandResult> {
+/// Asks the agent for the steps again, and refuses them unless they are those that the person saw.
+async fn reviewed_restore(
+    caller: &Caller,
+    query: &ActionQuery,
+    digest: &str,
+) -> Result<Remediation, Failure> {
+    let conflict = |why: String| Failure::new(StatusCode::CONFLICT, why);
+    let answer = ask_agent(caller, query).await?;
+    let answer = answer.ok_or_else(|| Failure::unavailable(NO_ANSWER))?;
+    let review = answer.map_err(|why| conflict(format!("Nothing was requested: {why}")))?;
+    if review.action.digest().0 != digest {
+        let why = "Nothing was requested, because the difference has changed. Review it again.";
+        return Err(conflict(why.to_owned()));
+    }
+    Ok(review.action.remediation)
+}
+
+pub async fn send(caller: Caller, Json(sent): Json<ReviewedRequest>) -> Reply<CommandResult> {
+    let ReviewedRequest { act, digest } = sent;
     let query = to_query(&caller, &act)?;
     authorize(&caller, &query).await?;
     let remediation = match query.wanted {
@@ -206,9 +241,12 @@ pub async fn send(caller: Caller, Json(act): Json<api::ActionRequest>) -> Reply<
         WantedAction::Scale { replicas } => replicas
             .zip(act.from)
             .map(|(replicas, from)| Remediation::Scale { replicas, from }),
+        WantedAction::Restore if !digest.is_empty() => {
+            Some(reviewed_restore(&caller, &query, &digest).await?)
+        }
         _ => None,
     };
-    let unreviewed = "A rollback needs `to_revision`, and scaling needs `from`. A review has both.";
+    let unreviewed = "A rollback needs `to_revision`, scaling `from`, and a restore `digest`. A review has them.";
     let request = ActionRequest {
         action: Action {
             service: query.service,

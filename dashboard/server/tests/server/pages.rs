@@ -121,7 +121,7 @@ async fn incident_has_its_curves_and_the_exact_change_and_can_be_judged() {
         .map(|point| (point.value, point.is_breach));
     assert_eq!(Vec::from_iter(points), [(0.05, false), (2.0, true)]);
     let change = &detail.entries[0].diff[0];
-    assert_eq!(change.field, "memory limit");
+    assert_eq!(change.field, "memory limit of cart");
     assert_eq!([&change.before, &change.after], ["512Mi", "768Mi"]);
     assert_eq!(detail.graph.nodes[0].hops, Some(0));
     assert!(detail.can_judge);

@@ -3,15 +3,18 @@
 use crate::fake::teams::start_with_teams;
 use crate::fake::{self, RunningDashboard, samples, scenes};
 use picket_core::blocker::Blocker;
+use picket_core::coordination::{Command, StepState};
+use picket_core::outcome::Receipt;
 use picket_core::pages::{Sign, Stake, Trouble};
+use picket_core::proposal::Work;
 use picket_dashboard_api::incidents::IncidentDetail;
 use picket_dashboard_api::page_settings::{PageSetting, PageTuning};
 use picket_dashboard_api::routes;
 use picket_dashboard_api::steering::{ActionReview, Mute, RequestSwitch};
 use picket_dashboard_api::wire::{Entry, Tone};
 use picket_store::RecordBatch;
-use picket_test_kit::{assert_has, assert_lacks};
-use serde_json::json;
+use picket_test_kit::{RESTORE_NOISE, assert_has, assert_lacks, sample_restore};
+use serde_json::{Value, json};
 
 async fn incident_with(running: &RunningDashboard, id: &str, wanted: &str) -> IncidentDetail {
     let (clerk, path) = (running.user("clerk"), routes::INCIDENT.of(id));
@@ -147,6 +150,101 @@ async fn request_needs_the_switch_is_reviewed_and_shows_in_an_observers_incident
     let review: ActionReview = clerk.post(path, &wish).await.json();
     assert!(review.refusals[0].contains("does not fit"), "{review:?}");
     running.shut_down().await;
+}
+
+#[tokio::test]
+async fn restore_is_requested_only_as_it_was_reviewed() {
+    let running = start_with_teams().await;
+    let (admin, clerk) = (running.user("admin"), running.user("clerk"));
+    let switch: RequestSwitch = admin.read(routes::REQUEST_SWITCH.path).await;
+    let body = json!({ "request_id": "allow-001", "allow": true, "version": switch.version });
+    admin.command(routes::ALLOW_REQUESTS.path, &body, 200).await;
+    let wish =
+        json!({ "request_id": "restore-001", "service": "east/shop/cart", "kind": "restore" });
+    let reply = clerk.post(routes::REVIEW_ACTION.path, &wish).await;
+    assert_lacks(&reply.text, &RESTORE_NOISE);
+    let review: ActionReview = reply.json();
+    let fields: Vec<_> = review.diff.iter().map(|row| &row.field).collect();
+    let expected = [
+        "ConfigMap settings › data › mode",
+        "Service cart",
+        "Service cart › selector › app",
+        "Deployment cart › app › env › DB",
+    ];
+    assert_eq!(fields, expected);
+    assert_has(
+        &review.consequences.concat(),
+        &["replaces the pods of cart"],
+    );
+
+    let reviewed = reply.json::<Value>()["request"].take();
+    let mut outdated = reviewed.clone();
+    outdated["digest"] = json!("0".repeat(64));
+    running.mesh.take_sent();
+    for (body, status) in [(&wish, 400), (&outdated, 409), (&reviewed, 200)] {
+        clerk
+            .command(routes::REQUEST_ACTION.path, body, status)
+            .await;
+    }
+    let sent = running.mesh.take_sent().into_iter();
+    let requested = sent.filter_map(|(_, command)| match command {
+        Command::RequestAction { request, .. } => Some(request.action.remediation),
+        _ => None,
+    });
+    assert_eq!(requested.collect::<Vec<_>>(), [sample_restore()]);
+    running.shut_down().await;
+}
+
+#[test]
+fn card_of_a_restore_has_each_object_with_its_state_and_no_hash() {
+    let record = samples::undiagnosed_incident("inc-1", "cart");
+    let mut entry = samples::approval_request("act-1", &record);
+    entry.proposal.action.remediation = sample_restore();
+    let action = entry.proposal.action.clone();
+    entry.work = Work::Do { action };
+    entry.steps = vec![
+        StepState::Applied,
+        StepState::Unknown,
+        StepState::NotStarted,
+    ];
+    let card = picket_dashboard_server::entry_view::to_entry_view(&entry, None);
+    let expected = [
+        "ConfigMap settings (applied)",
+        "- data › mode: fast",
+        "+ data › mode: safe",
+        "Service cart (may or may not be applied): Picket creates it",
+        "+ selector › app: cart",
+        "Deployment cart (not started): a rollout replaces the pods of cart",
+        "- app › env › DB: (hidden)",
+        "+ app › env › DB: the value from before 14:02:00 UTC on 1970-01-01",
+    ];
+    assert_eq!(card.patch_lines, expected.join("\n"));
+    assert_eq!(card.reversibility, "exact");
+    assert_lacks(&json!(card).to_string(), &RESTORE_NOISE);
+
+    // Its undo leaves out the step that never began.
+    let landed = |kind: &str, name: &str| {
+        let mut receipt = Receipt::default();
+        receipt.object.kind = kind.to_owned();
+        receipt.object.name = name.to_owned();
+        receipt
+    };
+    let receipt = Receipt {
+        steps: vec![landed("ConfigMap", "settings"), landed("Service", "cart")],
+        ..Receipt::default()
+    };
+    let action = entry.proposal.action.clone();
+    entry.work = Work::Undo { action, receipt };
+    entry.steps.clear();
+    let card = picket_dashboard_server::entry_view::to_entry_view(&entry, None);
+    let expected = [
+        "ConfigMap settings",
+        "- data › mode: safe",
+        "+ data › mode: fast",
+        "Service cart: Picket deletes it",
+        "- selector › app: cart",
+    ];
+    assert_eq!(card.patch_lines, expected.join("\n"));
 }
 
 #[tokio::test]

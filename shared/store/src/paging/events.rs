@@ -7,6 +7,7 @@ use crate::backend::SqlBackend;
 use crate::decision::Decision;
 use crate::sql::{Cell, text_cell};
 use picket_core::access::{Access, Activity, Target};
+use picket_core::audit::AuditEntry;
 use picket_core::ports::PortResult;
 use picket_core::time::Timestamp;
 use serde::{Deserialize, Serialize};
@@ -62,7 +63,9 @@ pub async fn list_events(
         for row in rows {
             let event = parse_event(&row.body)?;
             match &event {
-                StoredEvent::Actuator(copy) => subjects.push(text_cell(&copy.record.entry.subject)),
+                StoredEvent::Actuator(copy) => {
+                    subjects.push(text_cell(action_of(&copy.record.entry)))
+                }
                 StoredEvent::User(one) => subjects.push(text_cell(&one.subject)),
             }
             events.push((row, event));
@@ -82,6 +85,12 @@ pub async fn list_events(
 /// It ignores `search`, because only the reader knows the words in which people see a record.
 fn is_selected(event: &AuditEvent, query: &PageQuery) -> bool {
     query.fits(&event.target) && (query.state.is_empty() || query.state == event.kind)
+}
+
+/// Returns the id of what a record is about. A step counts as its plan, which is all that people see.
+fn action_of(entry: &AuditEntry) -> String {
+    let plan = entry.detail["step_of"].as_str();
+    plan.unwrap_or(&entry.subject).to_owned()
 }
 
 fn workload_of(decision: &Decision) -> String {
@@ -138,7 +147,10 @@ fn of_actuator(
     decisions: &[Decision],
     access: &Access,
 ) -> Option<AuditEvent> {
-    let (cluster, entry) = (copy.cluster, copy.record.entry);
+    let (cluster, mut entry) = (copy.cluster, copy.record.entry);
+    let is_step = entry.detail["step_of"].is_string();
+    let start = if is_step { "one step to " } else { "" };
+    entry.subject = action_of(&entry);
     let decision = decisions.iter().find(|decision| {
         decision.id.as_str() == entry.subject
             && decision.proposal.action.service.cluster == cluster
@@ -162,7 +174,9 @@ fn of_actuator(
         kind: entry.kind,
         subject: entry.subject,
         target: decision.map_or(whole, Decision::target),
-        comment: decision.map(describe_work).unwrap_or_default(),
+        comment: decision
+            .map(|decision| format!("{start}{}", describe_work(decision)))
+            .unwrap_or_default(),
         action: String::new(),
         workload: decision.map(workload_of).unwrap_or_default(),
         result: String::new(),

@@ -241,27 +241,34 @@ pub async fn write_oversight_records<S: Store>(owner: &StoreService<S>) {
 }
 
 async fn audit_shows_a_team_only_its_own<S: Store>(owner: &StoreService<S>) {
-    let record = |n: i64, kind: &str| {
+    let record = |n: i64, kind: &str, subject: String, detail: serde_json::Value| {
         let entry = AuditEntry {
             at: Timestamp(FIRST_RECORD_MS + 50 + n),
             actor: "actuator:east".to_owned(),
             kind: kind.to_owned(),
-            subject: sample_entry(n).id.0,
-            detail: json!({}),
+            subject,
+            detail,
         };
         let record = AuditRecord::link(1, genesis_hash(), entry);
         RedactedAuditRecord::from_record("east".into(), record)
     };
-    let records = vec![record(0, "applied"), record(1, "not_claimed")];
+    // The store knows no step of a plan, so the first record is the team's only through its plan.
+    let [plan, other] = [0, 1].map(|n| sample_entry(n).id.0);
+    let records = vec![
+        record(0, "applied", "step".to_owned(), json!({"step_of": plan})),
+        record(1, "not_claimed", other, json!({})),
+        record(2, "claim_intent", plan, json!({})),
+    ];
     let answer = owner.answer(&StoreRequest::PutAudit { records }).await;
     assert_eq!(answer, StoreResponse::Accepted);
     let ask = |query| StoreRequest::AuditPage { query };
     let (all, _) = read_all(owner, PageQuery::new(viewer_of(&[], &[]), 2), ask).await;
-    assert_eq!(all.len(), 5, "{all:?}");
+    assert_eq!(all.len(), 6, "{all:?}");
     let (own, _) = read_all(owner, PageQuery::new(viewer_of(&[], &["shop"]), 2), ask).await;
     let expected = [
         "user:kim@example.com stop",
         "user:kim@example.com approve",
+        "actuator:east claim_intent",
         "actuator:east applied",
     ];
     assert_eq!(own, expected);

@@ -1,6 +1,9 @@
 use super::records::{decision_batch, sample_entry, sample_incident};
-use crate::RecordBatch;
+use crate::{RecordBatch, RedactedAuditRecord};
+use picket_core::audit::{AuditEntry, AuditRecord, genesis_hash};
 use picket_core::limits::{LimitRule, Violation};
+use picket_core::time::Timestamp;
+use picket_test_kit::{RESTORE_NOISE, assert_lacks, sample_restore};
 
 #[test]
 fn records_without_secrets_stay_as_they_are() {
@@ -35,4 +38,18 @@ fn secrets_are_removed_from_every_text() {
     let text = serde_json::to_string(&batch).unwrap();
     assert_eq!(text.matches("[redacted: secret]").count(), 7, "{text}");
     assert!(!text.contains("hunter2"));
+}
+
+#[test]
+fn audit_copy_of_a_restore_has_no_hash_and_no_ciphertext() {
+    let entry = AuditEntry {
+        at: Timestamp(0),
+        actor: "actuator:east".to_owned(),
+        kind: "claim_intent".to_owned(),
+        subject: "act-1".to_owned(),
+        detail: serde_json::json!({"remediation": sample_restore()}),
+    };
+    let record = AuditRecord::link(1, genesis_hash(), entry);
+    let copy = RedactedAuditRecord::from_record("east".into(), record);
+    assert_lacks(&copy.record.entry.detail.to_string(), &RESTORE_NOISE);
 }
