@@ -110,11 +110,39 @@ pub struct Suspect {
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_hinted: bool,
     pub way_back: WayBack,
-    /// The other workloads that use the object of a revert.
+    /// Beside [`WayBack::OwnRemedy`] or a revert: the restore that does the same, for a plan that
+    /// repairs several workloads.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub same_as_restore: Vec<ObjectStep>,
+    /// The other workloads that use the object of a revert, or an object of a restore.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub also_changes: Vec<ServiceId>,
     /// The controller or CronJob that made this change again after it was taken back.
     pub repeated_by: Option<String>,
+}
+
+impl Suspect {
+    /// Returns the steps that put the suspected fields back; none if Picket cannot restore them.
+    #[must_use]
+    pub fn restore_steps(&self) -> &[ObjectStep] {
+        match &self.way_back {
+            WayBack::Restore(steps) => steps,
+            _ => &self.same_as_restore,
+        }
+    }
+}
+
+/// Why Picket cannot put a workload back to its last good state. It displays as a whole clause.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum NoRestore {
+    /// The cluster's actuator has published no key.
+    #[default]
+    NotTurnedOn,
+    NoGoodState,
+    AlreadyThere,
+    /// It has differences that Picket must leave alone. The clause quotes no value.
+    Refused(String),
 }
 
 /// How a change can be taken back.
@@ -138,4 +166,12 @@ pub enum WayBack {
     Manifest(String),
     /// Why Picket knows no way back.
     Unknown(String),
+}
+
+impl WayBack {
+    /// Returns true if an action of Picket takes the change back.
+    #[must_use]
+    pub const fn is_action(&self) -> bool {
+        matches!(self, Self::Revert(_) | Self::Restore(_) | Self::OwnRemedy)
+    }
 }

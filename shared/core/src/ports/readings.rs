@@ -66,6 +66,9 @@ pub struct Readings {
     /// Empty if it is in that state, or Picket cannot restore it.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub restore: Vec<crate::steps::ObjectStep>,
+    /// Why `restore` is empty. `None` then stands for the default.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub no_restore: Option<crate::change::NoRestore>,
     /// Since when its requests have been slow or failing without a break. `None` if they are not
     /// now.
     #[serde(default, skip_serializing_if = "Option::is_none")]

@@ -1,7 +1,6 @@
 //! Describes a change in one line.
 
-use super::WayBack;
-use super::{ChangeType, FieldChange, ObjectChange, PathStep, Suspect};
+use super::{ChangeType, FieldChange, NoRestore, ObjectChange, PathStep, Suspect, WayBack};
 use crate::action::Digest;
 use crate::owner::ManagingTool;
 use crate::time::Timestamp;
@@ -42,7 +41,32 @@ impl Suspect {
             (Some(actor), _) => format!("stop {actor}, which repeats this change: {what}"),
             (None, WayBack::Command(command)) => format!("{what}. To take it back: {command}"),
             (None, WayBack::ThroughOwner { step, command }) => format!("{what}. {step}: {command}"),
+            (None, WayBack::Restore(_)) => {
+                format!(
+                    "{what}. With approval, Picket can {}",
+                    self.restore_clause()
+                )
+            }
             (None, _) => format!("{what}. Take it back as the incident shows"),
+        }
+    }
+
+    /// Writes, for example, `put ConfigMap settings back to how it was until 14:02:07 UTC`.
+    #[must_use]
+    pub fn restore_clause(&self) -> String {
+        let steps = self.restore_steps().iter();
+        let steps: Vec<_> = steps.filter(|step| !step.edits.is_empty()).collect();
+        let until = steps.iter().map(|step| step.good_until).min();
+        let until = until.unwrap_or(self.change.at).time_of_day();
+        match steps[..] {
+            [step] => {
+                let (kind, name) = (&step.object.kind, &step.object.name);
+                format!("put {kind} {name} back to how it was until {until}")
+            }
+            _ => format!(
+                "put {} objects back to how they were until {until}",
+                steps.len()
+            ),
         }
     }
 
@@ -51,6 +75,19 @@ impl Suspect {
     pub fn cause_key(&self) -> String {
         let (cluster, change) = (&self.workload.cluster, &self.change);
         Digest::of(format!("{cluster} {:?} {}", change.object, change.at.0).as_bytes()).0
+    }
+}
+
+impl fmt::Display for NoRestore {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Self::NotTurnedOn => "restores are not turned on in its cluster; run `picket doctor`",
+            Self::NoGoodState => {
+                "Picket knows no state in which it served well; apply it from its source"
+            }
+            Self::AlreadyThere => "it is in its last good state",
+            Self::Refused(why) => why.as_str(),
+        })
     }
 }
 
