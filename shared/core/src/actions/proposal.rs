@@ -5,9 +5,8 @@ use crate::action::{Action, Digest};
 use crate::approval::ApprovalReason;
 use crate::cause::Cause;
 use crate::ids::{AgentKind, IncidentId, ProposalId};
-use crate::mitigation::MITIGATION;
+use crate::origin::Origin;
 use crate::outcome::Receipt;
-use crate::playbook::PLAYBOOK;
 use crate::scope::Scope;
 use crate::severity::Severity;
 use crate::time::Timestamp;
@@ -66,32 +65,22 @@ impl Proposal {
     /// has rules of its own.
     #[must_use]
     pub fn policy_severity(&self, assessed: Severity) -> Severity {
-        if self.approval_reasons.is_empty() || self.cause == MITIGATION {
+        if self.approval_reasons.is_empty() || self.origin() == Origin::Mitigation {
             assessed
         } else {
             assessed.more_severe(Severity::Two)
         }
     }
 
-    /// Returns true if the agent says that a playbook calls for the action. The entry names which.
-    #[must_use]
-    pub fn is_playbook(&self) -> bool {
-        self.agent == AgentKind::Sre && self.cause == PLAYBOOK
-    }
-
     /// Returns what an approver reads under the heading "Cause".
     #[must_use]
     pub fn describe_cause(&self) -> String {
-        if self.cause == MITIGATION {
-            "not certain (mitigation)".to_owned()
-        } else if self.is_playbook() {
-            "none named (playbook)".to_owned()
-        } else if self.is_suggested() {
-            "none named (a model suggested it)".to_owned()
-        } else if self.is_requested() {
-            "none named (a person asked)".to_owned()
-        } else {
-            self.cause.as_str().replace('_', " ")
+        match self.origin() {
+            Origin::Mitigation => "not certain (mitigation)".to_owned(),
+            Origin::Playbook => "none named (playbook)".to_owned(),
+            Origin::Suggestion => "none named (a model suggested it)".to_owned(),
+            Origin::Request => "none named (a person asked)".to_owned(),
+            Origin::Rules | Origin::Offer | Origin::Model => self.cause.as_str().replace('_', " "),
         }
     }
 }

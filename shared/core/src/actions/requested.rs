@@ -7,6 +7,7 @@ use crate::coordination::Command;
 use crate::facts::ServiceFacts;
 use crate::ids::{AgentKind, IncidentId, ServiceId};
 use crate::limits::{LimitRule, Violation, Wording};
+use crate::origin::Origin;
 use crate::proposal::Proposal;
 use crate::severity::Severity;
 use crate::time::Timestamp;
@@ -16,7 +17,7 @@ use serde::{Deserialize, Serialize};
 /// What a requested action has in the place of a cause. No agent may propose with it.
 pub const REQUESTED: Cause = Cause::named("requested_by_person");
 
-/// A person's request for a restart, a rollback or a number of replicas.
+/// A person's request for a restart, a rollback, a number of replicas or a restore.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct ActionRequest {
     pub action: Action,
@@ -73,6 +74,7 @@ impl ActionRequest {
             Remediation::Scale { replicas, from } => {
                 format!("scale {service} from {from} to {replicas}")
             }
+            Remediation::Change { .. } => format!("restore {service}"),
             _ => format!("{} {service}", self.action.kind()),
         };
         match self.why.trim() {
@@ -109,12 +111,6 @@ impl ActionRequest {
 }
 
 impl Proposal {
-    /// Returns true if a person or a model asked for the action. Its confidence then means nothing.
-    #[must_use]
-    pub fn is_requested(&self) -> bool {
-        self.agent == AgentKind::Sre && self.cause == REQUESTED
-    }
-
     /// Returns `None` if a person asked for the action without an incident.
     #[must_use]
     pub fn named_incident(&self) -> Option<&IncidentId> {
@@ -128,7 +124,7 @@ pub fn check_requested(action: &Action, known: Option<&ServiceFacts>) -> Option<
     use LimitRule as L;
     let (wording, service) = (Wording::Current, &action.service);
     let (rule, why) = match action.remediation {
-        Remediation::RolloutRestart | Remediation::Rollback { to_revision: 1.. } => return None,
+        Remediation::Rollback { to_revision: 1.. } => return None,
         Remediation::Rollback { to_revision } => {
             (L::Malformed, wording.not_a_revision(to_revision))
         }
@@ -138,6 +134,7 @@ pub fn check_requested(action: &Action, known: Option<&ServiceFacts>) -> Option<
             now if now != from => (L::NotPossible, wording.replicas_changed(service, now, from)),
             _ => return None,
         },
+        _ if Origin::Request.kinds().contains(&action.kind()) => return None,
         _ => (L::NotAllowed, wording.not_on_request(action.kind())),
     };
     Some(Violation::new(rule, None, why))

@@ -94,14 +94,6 @@ impl SuggestionRequest {
     }
 }
 
-impl Proposal {
-    /// Returns true if a language model chose the action. [`Self::is_requested`] then holds too.
-    #[must_use]
-    pub fn is_suggested(&self) -> bool {
-        self.is_requested() && self.model.is_some()
-    }
-}
-
 impl LedgerEntry {
     /// Returns true for a suggestion that people have not approved. It stands in the way of nothing.
     #[must_use]

@@ -6,11 +6,13 @@ pub use crate::coordination::LeasePriority as PriorityClass;
 use crate::ids::AgentKind;
 use crate::limits::{Message, Wording};
 use crate::mitigation::MITIGATION;
+use crate::origin::Origin;
 use crate::policy::{
     CPU_PERCENTILE, CPU_REQUEST_MIN_MILLICORES, DETECTION_SENSITIVITY, HARDENING_LEVEL,
     HEADROOM_FACTOR, HISTORY_DAYS_MIN, MEMORY_MARGIN_PERCENT, MEMORY_REQUEST_MIN_MIB, SETTINGS_MAX,
     SettingSpec,
 };
+use crate::revert::BAD_CHANGE;
 use crate::rules::RULES_BYTES_MAX;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -132,6 +134,16 @@ impl AgentManifest {
         self
     }
 
+    /// Lets the built-in SRE agent answer a bad change with a general one.
+    #[must_use]
+    pub fn with_changes(mut self) -> Self {
+        if self.name == AgentKind::Sre {
+            let remedies = self.causes.entry(BAD_CHANGE).or_default();
+            remedies.push(RemediationKind::Change);
+        }
+        self
+    }
+
     /// Returns true if `mitigation` is the name of an ordinary cause of this agent. It never is for
     /// the SRE agent, whose mitigations would then run without approval.
     #[must_use]
@@ -152,14 +164,8 @@ impl AgentManifest {
     pub fn remedies_under_policy(&self) -> BTreeSet<RemediationKind> {
         let mut all = self.remedies();
         if self.name == AgentKind::Sre {
-            all.extend([
-                RemediationKind::RolloutRestart,
-                RemediationKind::Rollback,
-                RemediationKind::RevertChange,
-                RemediationKind::Scale,
-                RemediationKind::SetMemoryLimit,
-                RemediationKind::SetRequests,
-            ]);
+            all.extend(Origin::Request.kinds());
+            all.extend(Origin::Suggestion.kinds());
         }
         all
     }

@@ -12,7 +12,7 @@ use crate::severity::Severity;
 use crate::time::{DAY_MS, Timestamp};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// Maximum length of the rules for one agent, in bytes.
 pub const RULES_BYTES_MAX: usize = 16 << 10;
@@ -56,6 +56,12 @@ pub struct RuleQuestion {
     /// The action's estimated saving, in US dollars a month.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub monthly_saving_usd: Option<f64>,
+    /// For a general change: the kinds whose fields it touches. The rules must permit each.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub touched_kinds: BTreeSet<RemediationKind>,
+    /// For a general change: the question about each other workload that it writes.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub others: Vec<RuleQuestion>,
 }
 
 impl RuleQuestion {
@@ -75,6 +81,8 @@ impl RuleQuestion {
             remediation,
         } = &proposal.action;
         let count = |n: usize| u32::try_from(n).unwrap_or(u32::MAX);
+        let mut touched_kinds = proposal.action.ruled_as();
+        touched_kinds.remove(&remediation.kind().ruled_as());
         Self {
             agent: proposal.agent,
             kind: remediation.kind(),
@@ -94,6 +102,8 @@ impl RuleQuestion {
             foreign_rollout: facts.is_some_and(|f| f.foreign_rollout),
             labels: facts.map(|f| f.labels.clone()).unwrap_or_default(),
             monthly_saving_usd: proposal.monthly_saving_usd,
+            touched_kinds,
+            others: Vec::new(),
         }
     }
 

@@ -407,6 +407,26 @@ pub enum Command {
     },
 }
 
+/// The pattern for an agent's proposal, in whichever command it comes. Old logs and agents of
+/// earlier releases have several, which all mean `propose`.
+#[macro_export]
+macro_rules! any_proposal {
+    ($proposal:pat) => {
+        $crate::coordination::Command::Propose {
+            proposal: $proposal,
+        } | $crate::coordination::Command::ProposeForModel {
+            proposal: $proposal,
+        } | $crate::coordination::Command::ProposeMitigation {
+            proposal: $proposal,
+        } | $crate::coordination::Command::ProposeWithReasons {
+            proposal: $proposal,
+        } | $crate::coordination::Command::ProposeRuled {
+            proposal: $proposal,
+            ..
+        }
+    };
+}
+
 /// What the coordinator answers to a proposal.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(tag = "decision", rename_all = "snake_case")]
@@ -500,8 +520,7 @@ pub struct LedgerChange {
 /// An answer to a watch.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct WatchPage {
-    /// Changes after the requested revision, in order and without gaps, except that an observer or
-    /// actuator gets only those of its cluster.
+    /// The changes after the requested revision that the caller may see, in order.
     pub changes: Vec<LedgerChange>,
     /// The revision to pass to the next watch.
     pub revision: u64,

@@ -9,8 +9,8 @@ use crate::invariants::Invariant;
 use crate::investigation::{OfferVerdict, PublishedInvestigation};
 use crate::ledger::{EntryState, Obstacle};
 use crate::limits::{LimitRule, Message, Violation, Wording};
-use crate::mitigation::MITIGATION;
-use crate::outcome::{Outcome, Report};
+use crate::origin::Origin;
+use crate::outcome::{Outcome, Receipt, Report};
 use crate::playbook::PlaybookRef;
 use crate::preview::{Preview, PullRequestPreview};
 use crate::proposal::{Proposal, Work};
@@ -36,9 +36,12 @@ pub struct LedgerEntry {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub step_of: Option<EntryId>,
     /// For a change of several objects, or its undo, once it has begun: how far each of the action's
-    /// steps has got, in the action's order.
+    /// steps has got, in the action's order. In an undo, a step is applied once it is taken back.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub steps: Vec<StepState>,
+    /// The receipts of the steps that have landed, in the same order, until `report` has them.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub landed: Vec<Receipt>,
     pub work: Work,
     /// Digest of `work`. Approvals refer to it.
     pub digest: Digest,
@@ -152,6 +155,7 @@ impl LedgerEntry {
             child: None,
             step_of: None,
             steps: Vec::new(),
+            landed: Vec::new(),
             digest: work.digest(),
             severity: proposal.severity,
             work,
@@ -285,6 +289,21 @@ impl LedgerEntry {
         matches!(self.report, Some(Report::Applied { .. }))
     }
 
+    /// Returns the receipts of a change's steps that have landed so far.
+    #[must_use]
+    pub fn step_receipts(&self) -> &[Receipt] {
+        match &self.report {
+            Some(
+                Report::Applied { receipt }
+                | Report::CannotTell {
+                    landed: Some(receipt),
+                    ..
+                },
+            ) => &receipt.steps,
+            _ => &self.landed,
+        }
+    }
+
     /// Returns true if this is a step of a quarantine that has changed the cluster and was not
     /// lifted. `undo` is the entry's child.
     #[must_use]
@@ -317,8 +336,10 @@ impl LedgerEntry {
         let mut states = self.history.iter().map(|(_, state)| *state);
         if self.suggestion.is_some() && !self.paging {
             Severity::Three
-        } else if (self.proposal.cause == MITIGATION || self.proposal.is_playbook())
-            && states.any(|state| state == EntryState::AwaitingApproval)
+        } else if matches!(
+            self.proposal.origin(),
+            Origin::Mitigation | Origin::Playbook
+        ) && states.any(|state| state == EntryState::AwaitingApproval)
         {
             self.severity.more_severe(Severity::Two)
         } else {
@@ -397,11 +418,12 @@ impl LedgerEntry {
         self.wait_message().map(String::from)
     }
 
-    /// Returns what keeps the entry from starting, while it is queued or its agent is late.
+    /// Returns what keeps the entry from starting, or a plan from taking its next step.
     #[must_use]
     pub fn why_waiting(&self) -> Option<String> {
         match self.state {
             EntryState::Queued => self.wait_reasons(),
+            EntryState::Claimed if !self.steps.is_empty() => self.wait_reasons(),
             // The other violations are those that the approver has accepted.
             EntryState::Approved => {
                 let mut reasons = self.violations.iter();

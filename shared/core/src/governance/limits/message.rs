@@ -2,8 +2,8 @@
 //! can reword one without a new rule level.
 
 use super::{
-    Wording, access_sentences, data_sentences, fleet_sentences, playbook_sentences, sentences,
-    steering_sentences, suggestion_sentences, wording,
+    Wording, access_sentences, data_sentences, fleet_sentences, plan_sentences, playbook_sentences,
+    sentences, steering_sentences, suggestion_sentences, wording,
 };
 use crate::ledger::EntryState;
 use serde::{Deserialize, Serialize};
@@ -72,6 +72,7 @@ impl Message {
             .or_else(|| suggestion_sentences::text(wording, code, &args))
             .or_else(|| playbook_sentences::text(wording, code, &args))
             .or_else(|| data_sentences::text(wording, code, &args))
+            .or_else(|| plan_sentences::text(wording, code, &args))
             // A later release wrote the snapshot.
             .unwrap_or_else(|| format!("{code} ({})", texts.join(", ")))
     }
