@@ -9,6 +9,7 @@ use crate::steps::ObjectStep;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use sha2::{Digest as _, Sha256};
+use std::collections::BTreeSet;
 use std::fmt;
 
 /// The kind of an action. Cooldowns, limits on autonomy and user rules are defined per kind.
@@ -308,13 +309,28 @@ impl Action {
         self.remediation.kind()
     }
 
-    /// Returns true if the action starts a rollout.
+    /// Returns true if the action starts a rollout of [`Self::service`].
     #[must_use]
-    pub const fn replaces_pods(&self) -> bool {
-        match &self.remediation {
-            Remediation::RevertChange { revert } => revert.needs_restart,
-            _ => self.kind().replaces_pods(),
-        }
+    pub fn replaces_pods(&self) -> bool {
+        self.effects().replaces_pods
+    }
+
+    /// Returns every kind whose rules apply. A change also obeys the rules of each kind whose
+    /// fields it touches, or it would get around a ban on that kind.
+    #[must_use]
+    pub fn ruled_as(&self) -> BTreeSet<RemediationKind> {
+        let steps = self.remediation.steps().iter();
+        let touched = steps.flat_map(ObjectStep::touched_kinds);
+        touched.chain([self.kind().ruled_as()]).collect()
+    }
+
+    /// Returns true if a list of permitted kinds covers all that the action does.
+    #[must_use]
+    pub fn is_permitted_by(&self, is_listed: impl Fn(RemediationKind) -> bool) -> bool {
+        let kind = self.kind();
+        self.ruled_as()
+            .into_iter()
+            .all(|ruled| is_listed(ruled) || (ruled == kind.ruled_as() && is_listed(kind)))
     }
 
     /// Returns the digest of the canonical JSON. Equal digests mean the same action.

@@ -2,6 +2,8 @@
 
 pub mod action;
 pub mod approval;
+pub mod bounds;
+pub mod effects;
 pub mod isolation;
 pub mod kinds;
 pub mod masking;

@@ -4,6 +4,7 @@
 use crate::action::Remediation;
 use crate::limits::{Message, Wording};
 use crate::requests::RequestChange;
+use crate::steps::ObjectStep;
 
 /// Returns why `later` reverses what `earlier` did to the same service. `None` if it does not.
 #[must_use]
@@ -14,15 +15,12 @@ pub fn reversal_reason(
 ) -> Option<Message> {
     use Remediation as R;
     match (later, earlier) {
-        (
-            R::Scale { replicas, from },
-            R::Scale {
-                replicas: before,
-                from: first,
-            },
-        ) => {
-            let turned = (replicas > from && before < first) || (replicas < from && before > first);
-            turned.then(|| wording.scale_reversed(first, before, from, replicas))
+        (R::Scale { .. } | R::Change { .. }, R::Scale { .. } | R::Change { .. })
+            if let Some(((from, replicas), (first, before))) =
+                scaling(later).zip(scaling(earlier))
+                && ((replicas > from && before < first) || (replicas < from && before > first)) =>
+        {
+            Some(wording.scale_reversed(first, before, from, replicas))
         }
         (
             R::SetReplicaBounds { max, from_max, .. },
@@ -79,7 +77,35 @@ pub fn reversal_reason(
         (R::RevertChange { revert }, R::RevertChange { revert: before }) => revert
             .shares_object(before)
             .then(|| wording.reverted_before(&revert.object.kind, &revert.object.name)),
+        (_, R::Change { steps }) => {
+            let step = steps.iter().find(|step| writes_over(later, step))?;
+            Some(wording.reverted_before(&step.object.kind, &step.object.name))
+        }
+        (R::Change { steps }, R::RevertChange { revert }) => steps
+            .iter()
+            .any(|step| writes_over(earlier, step))
+            .then(|| wording.reverted_before(&revert.object.kind, &revert.object.name)),
         _ => None,
+    }
+}
+
+/// Returns the replicas before and after.
+fn scaling(remediation: &Remediation) -> Option<(u32, u32)> {
+    match remediation {
+        Remediation::Scale { replicas, from } => Some((*from, *replicas)),
+        other => other.steps().iter().find_map(ObjectStep::scaling),
+    }
+}
+
+/// Returns true if both write the same fields. A restart and a further scaling undo nothing.
+fn writes_over(remediation: &Remediation, step: &ObjectStep) -> bool {
+    match remediation {
+        Remediation::RolloutRestart | Remediation::Scale { .. } => false,
+        Remediation::Change { steps } => steps.iter().any(|own| own.overlaps(step)),
+        Remediation::RevertChange { revert } => {
+            revert.object.kind == step.object.kind && revert.object.name == step.object.name
+        }
+        other => step.touched_kinds().contains(&other.kind().ruled_as()),
     }
 }
 

@@ -1,7 +1,8 @@
 //! Conditions that a workload must meet for each kind of action. The actuator checks them before it
 //! claims the action, on the same object version that its write requires.
 
-use crate::action::RemediationKind;
+use crate::action::{Action, RemediationKind};
+use crate::effects::Replicas;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -61,5 +62,25 @@ impl RemediationKind {
     #[must_use]
     pub const fn preconditions(self) -> &'static [Precondition] {
         self.properties().preconditions
+    }
+}
+
+impl Action {
+    /// Returns the conditions of its kind, or those that follow from the effects of a change.
+    #[must_use]
+    pub fn preconditions(&self) -> Vec<Precondition> {
+        if self.kind() != RemediationKind::Change {
+            return self.kind().preconditions().to_vec();
+        }
+        let effects = self.effects();
+        let scales = effects.replicas != Replicas::Same;
+        [
+            (effects.replaces_pods, Precondition::NotPaused),
+            (scales, Precondition::NotAutoscaled),
+            (effects.replaces_pods || scales, Precondition::WithinQuota),
+        ]
+        .into_iter()
+        .filter_map(|(applies, condition)| applies.then_some(condition))
+        .collect()
     }
 }

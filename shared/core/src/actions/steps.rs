@@ -2,11 +2,14 @@
 //! functions, so changing an answer needs a new rule level.
 
 use crate::action::{Action, Digest, Remediation};
-use crate::change::{ChangedObject, FieldPath, FieldValue};
+use crate::change::{ChangedObject, FieldPath, FieldValue, PathStep};
 use crate::ids::{ClusterName, ServiceId};
 use crate::time::Timestamp;
+use crate::workload::UpdateHold;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+use std::collections::BTreeSet;
 
 /// The most objects that one change may write.
 pub const STEPS_MAX: usize = 16;
@@ -15,6 +18,8 @@ pub const CHANGE_BYTES_MAX: usize = 64 * 1024;
 /// The most steps that the facts attest for one workload: those of its suspected fields, and those
 /// of its whole last good state.
 pub const ATTESTED_MAX: usize = 2 * STEPS_MAX;
+/// Longer than the path of any field in Kubernetes. It bounds the depth of recursion.
+pub const PATH_STEPS_MAX: usize = 16;
 /// The kinds whose pods a step can replace.
 pub const WORKLOAD_KINDS: [&str; 3] = ["Deployment", "StatefulSet", "DaemonSet"];
 
@@ -82,6 +87,14 @@ impl SealedValue {
     }
 }
 
+impl FieldPath {
+    /// Returns true if both name the same field, or one names a part of the other's.
+    #[must_use]
+    pub fn overlaps(&self, other: &Self) -> bool {
+        self.0.starts_with(&other.0) || other.0.starts_with(&self.0)
+    }
+}
+
 impl Source {
     /// Returns the value as people may see it.
     #[must_use]
@@ -117,12 +130,45 @@ impl ObjectStep {
             .then(|| ServiceId::of_workload(cluster.clone(), namespace, kind, name))
     }
 
-    /// Returns true if the step starts a rollout.
+    /// Returns true if the step writes this workload.
+    #[must_use]
+    pub fn is_of(&self, service: &ServiceId) -> bool {
+        self.workload(&service.cluster).as_ref() == Some(service)
+    }
+
+    /// Returns true if both write the same field of the same object.
+    #[must_use]
+    pub fn overlaps(&self, other: &Self) -> bool {
+        let is_shared = |edit: &Edit| other.edits.iter().any(|own| own.path.overlaps(&edit.path));
+        self.order() == other.order() && self.edits.iter().any(is_shared)
+    }
+
+    /// Returns as much of the object before and after the step as the edits show. Both have the
+    /// parents of every edited field.
+    #[must_use]
+    pub fn sides(&self) -> [Value; 2] {
+        let mut sides = [json!({}), json!({})];
+        for Edit { path, from, to } in &self.edits {
+            let placeholder = match path.0.last() {
+                _ if path.0.len() > PATH_STEPS_MAX => continue,
+                Some(PathStep::Item { key, value }) => json!({ key: value }),
+                _ => Value::Null,
+            };
+            for (side, value) in sides.iter_mut().zip([from, to.shown()]) {
+                path.set(side, Some(placeholder.clone()));
+                path.set(side, value.parsed());
+            }
+        }
+        sides
+    }
+
+    /// Returns true if the step starts a rollout, or lets one go on that was held.
     #[must_use]
     pub fn replaces_pods(&self) -> bool {
-        let template = FieldPath::of_keys(&["spec", "template"]);
+        let ([before, _], template) = (self.sides(), FieldPath::of_keys(&["spec", "template"]));
         self.operation == Operation::PatchAndRestart
-            || (self.edits.iter()).any(|edit| edit.path.0.starts_with(&template.0))
+            || self.edits.iter().any(|edit| edit.path.overlaps(&template))
+            || UpdateHold::of_spec(&before["spec"]).is_some_and(|hold| hold.is_lifted_by(self))
     }
 
     /// Sorts ConfigMaps before Services, and those before the workloads that read them.
@@ -149,6 +195,14 @@ impl Remediation {
 }
 
 impl Action {
+    /// Returns the workload that the action is for, and every other one that it writes.
+    #[must_use]
+    pub fn workloads(&self) -> BTreeSet<ServiceId> {
+        let steps = self.remediation.steps().iter();
+        let written = steps.filter_map(|step| step.workload(&self.service.cluster));
+        written.chain([self.service.clone()]).collect()
+    }
+
     /// Returns one action for each step of a change, and otherwise the action itself. A step on a
     /// workload is an action on that workload, so that its own safeguards apply.
     #[must_use]

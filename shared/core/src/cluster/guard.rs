@@ -3,11 +3,12 @@
 //! The observer reports what is known about a workload ([`Guard`], [`ServiceFacts::kept_ready`]),
 //! and the coordinator decides. If a fact is missing, the action needs approval too.
 
-use crate::action::{Action, Remediation, RemediationKind};
+use crate::action::Action;
+use crate::effects::{Effects, Isolates, Replicas};
 use crate::facts::ServiceFacts;
+use crate::ids::ServiceId;
 use crate::invariants::Invariant;
 use crate::limits::{LimitRule, Message, Violation, Wording};
-use crate::revert::Revert;
 use crate::workload::WorkloadKind;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -75,41 +76,20 @@ impl Guard {
 
 /// Returns the number of pods that stay ready during the action, according to the workload's own
 /// update strategy. `None` if that is not known.
-fn pods_kept_ready(action: &Action, known: &ServiceFacts) -> Option<u32> {
-    match &action.remediation {
-        Remediation::RolloutRestart
-        | Remediation::Rollback { .. }
-        | Remediation::SetMemoryLimit { .. }
-        | Remediation::SetResources { .. }
-        | Remediation::SetRequests { .. }
-        | Remediation::Harden { .. } => known.kept_ready,
-        Remediation::RevertChange { revert } if revert.needs_restart => known.kept_ready,
-        Remediation::RevertChange { revert } => {
-            (!revert.has_unknown_scale()).then_some(known.ready)
-        }
-        // The pod leaves its Services before its replacement is ready.
-        Remediation::QuarantinePod { .. } => Some(known.ready.saturating_sub(1)),
-        Remediation::Scale { replicas: kept, .. }
-        | Remediation::SetReplicaBounds { min: kept, .. } => Some(*kept),
-        // A NetworkPolicy blocks the traffic of a workload, but its pods stay ready.
-        Remediation::ExpandVolume { .. }
-        | Remediation::RenewCertificate { .. }
-        | Remediation::DenyTraffic { .. }
-        | Remediation::Quarantine => Some(known.ready),
+fn pods_kept_ready(effects: &Effects, known: &ServiceFacts) -> Option<u32> {
+    let fewest = effects.replicas.range().map(|(min, _)| min);
+    if effects.replaces_pods {
+        let kept = effects.kept_ready(known)?;
+        return Some(fewest.map_or(kept, |min| min.min(kept)));
     }
+    let isolated = u32::from(effects.isolates == Isolates::OnePod);
+    (!effects.may_remove_all_pods).then(|| fewest.unwrap_or(known.ready.saturating_sub(isolated)))
 }
 
 /// Returns why replacing or scaling the pods of this kind of workload needs approval, if it does.
-fn workload_kind_risk(action: &Action) -> Option<Message> {
-    let scales = matches!(
-        action.kind(),
-        RemediationKind::Scale | RemediationKind::SetReplicaBounds
-    ) || action
-        .remediation
-        .revert()
-        .is_some_and(Revert::is_of_autoscaler);
-    match WorkloadKind::from_service(&action.service)? {
-        _ if !scales && !action.replaces_pods() => None,
+fn workload_kind_risk(service: &ServiceId, effects: &Effects) -> Option<Message> {
+    match WorkloadKind::from_service(service)? {
+        _ if effects.replicas == Replicas::Same && !effects.replaces_pods => None,
         WorkloadKind::Deployment => None,
         WorkloadKind::StatefulSet => Some(Wording::Current.guard_stateful_set()),
         WorkloadKind::DaemonSet => Some(Wording::Current.guard_daemon_set()),
@@ -121,25 +101,23 @@ fn workload_kind_risk(action: &Action) -> Option<Message> {
 /// coordinator does not call this for undos, because they restore the previous state.
 #[must_use]
 pub fn check_guard(action: &Action, known: &ServiceFacts) -> Vec<Violation> {
-    let service = &action.service;
+    let (service, effects) = (&action.service, action.effects());
     let asks = |rule, why: Message| Violation::new(rule, Some(Invariant::I13), why);
-    if matches!(action.remediation, Remediation::Scale { replicas: 0, .. })
-        && known.may_scale_to_zero()
-    {
+    if effects.stops_workload() && known.may_scale_to_zero() {
         return Vec::new();
     }
     let mut reasons = Vec::new();
     if let Some(why) = known
         .guard
         .approval_reason()
-        .or_else(|| workload_kind_risk(action))
+        .or_else(|| workload_kind_risk(service, &effects))
     {
         reasons.push(asks(
             LimitRule::Guarded,
             Wording::Current.guarded(service, why),
         ));
     }
-    match pods_kept_ready(action, known) {
+    match pods_kept_ready(&effects, known) {
         _ if known.ready == 0 => {}
         Some(0) => reasons.push(asks(
             LimitRule::LastReadyPod,
@@ -151,7 +129,7 @@ pub fn check_guard(action: &Action, known: &ServiceFacts) -> Vec<Violation> {
         )),
         Some(_) => {}
     }
-    if action.kind() == RemediationKind::QuarantinePod
+    if effects.isolates == Isolates::OnePod
         && known.ready > 0
         && known.disruptions_allowed == Some(0)
     {
@@ -164,8 +142,8 @@ pub fn check_guard(action: &Action, known: &ServiceFacts) -> Vec<Violation> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::action::Remediation;
     use crate::facts::SCALE_TO_ZERO_LABEL;
-    use crate::ids::ServiceId;
 
     fn unguarded_service(ready: u32, kept_ready: Option<u32>) -> ServiceFacts {
         ServiceFacts {

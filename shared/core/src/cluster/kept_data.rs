@@ -1,7 +1,8 @@
 //! I13: the data of a workload that an action could erase or damage. The state machine calls these
 //! functions, so changing an answer needs a new rule level.
 
-use crate::action::{Action, Remediation};
+use crate::action::Action;
+use crate::effects::{Release, Replicas};
 use crate::facts::ServiceFacts;
 use crate::invariants::Invariant;
 use crate::limits::{LimitRule, Message, Violation, Wording};
@@ -83,17 +84,20 @@ impl KeptData {
 
 /// Returns true if the action replaces or removes pods that have run, or lets an autoscaler do so.
 fn ends_pods(action: &Action, known: &ServiceFacts) -> bool {
-    let pods = known.total.min(known.desired);
-    match &action.remediation {
-        _ if known.total == 0 => false,
-        Remediation::Rollback { to_revision } => known.data.running_revision != Some(*to_revision),
-        Remediation::Scale { replicas, .. } => *replicas < pods,
-        Remediation::SetReplicaBounds { min, max, .. } => {
-            *max < pods || *min < known.data.autoscaler_min.unwrap_or(pods)
+    let (effects, pods) = (action.effects(), known.total.min(known.desired));
+    let replaces = match effects.release {
+        Release::Revision(revision) => known.data.running_revision != Some(revision),
+        Release::Same | Release::EarlierImage => effects.replaces_pods,
+    };
+    let removes = match effects.replicas {
+        Replicas::Same => false,
+        Replicas::Exactly { to, .. } => to < pods,
+        Replicas::Between { min, max, .. } => {
+            max < pods || min < known.data.autoscaler_min.unwrap_or(pods)
         }
-        Remediation::RevertChange { revert } if revert.is_of_autoscaler() => true,
-        _ => action.replaces_pods(),
-    }
+        Replicas::EarlierAutoscaler => true,
+    };
+    known.total > 0 && (replaces || removes)
 }
 
 /// Returns which data the action erases, if any.
@@ -114,18 +118,22 @@ pub fn erasure(action: &Action, known: &ServiceFacts) -> Option<Message> {
 /// Returns how the action can leave stored data, or the release that declares it, unusable.
 #[must_use]
 pub fn damage(action: &Action, known: &ServiceFacts) -> Option<Message> {
-    let data = &known.data;
-    match &action.remediation {
+    let (data, effects) = (&known.data, action.effects());
+    let changes_image = match effects.release {
+        Release::Same => false,
         // A program that was never ready may still have begun its migration.
-        Remediation::Rollback { to_revision } => (data.may_migrate
-            && !data.same_image_revisions.contains(to_revision)
-            && data.running_revision != Some(*to_revision))
-        .then(|| Wording::Current.undoes_no_migration(&action.service)),
-        Remediation::ExpandVolume { claim, .. } => (data.chart_claims.contains(claim)
-            || data.chart_claims.len() >= CLAIMS_MAX)
-            .then(|| Wording::Current.claim_of_chart(claim)),
-        _ => None,
+        Release::Revision(revision) => {
+            !data.same_image_revisions.contains(&revision)
+                && data.running_revision != Some(revision)
+        }
+        Release::EarlierImage => true,
+    };
+    if changes_image && data.may_migrate {
+        return Some(Wording::Current.undoes_no_migration(&action.service));
     }
+    let claim = effects.expanded_claim?;
+    (data.chart_claims.contains(&claim) || data.chart_claims.len() >= CLAIMS_MAX)
+        .then(|| Wording::Current.claim_of_chart(claim))
 }
 
 /// Returns every reason in the workload's data why the action needs a person's approval.

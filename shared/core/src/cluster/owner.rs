@@ -1,7 +1,8 @@
 //! Recognises the tool that manages a Kubernetes object and would revert a direct change.
 
-use crate::action::RemediationKind;
+use crate::action::{Action, RemediationKind};
 use crate::change::{FieldChange, FieldValue, PathStep};
+use crate::steps::{ObjectStep, Operation};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use std::fmt;
@@ -107,17 +108,20 @@ impl ManagingTool {
     /// Returns why the action would not last: an operator restores what it has specified within
     /// seconds.
     #[must_use]
-    pub fn overwrites(&self, action: RemediationKind) -> Option<String> {
+    pub fn overwrites(&self, action: &Action) -> Option<String> {
         use RemediationKind as R;
         let Self::Operator { kind, name, .. } = self else {
             return None;
         };
-        let field = match action {
+        let edits_workload =
+            |step: &ObjectStep| step.is_of(&action.service) && !step.edits.is_empty();
+        let field = match action.kind() {
             R::Rollback => "the pod template",
             R::Scale => "the number of replicas",
             R::SetMemoryLimit => "the memory limit",
             R::SetResources | R::SetRequests => "the resources",
             R::Harden => "the security context",
+            R::Change if action.remediation.steps().iter().any(edits_workload) => "the fields",
             // The others write no field that the operator has specified in the workload.
             _ => return None,
         };
@@ -131,10 +135,16 @@ impl ManagingTool {
     #[must_use]
     pub fn revert_warning(
         &self,
-        action: RemediationKind,
+        action: &Action,
         changes: Option<&[FieldChange]>,
     ) -> Option<String> {
         use RemediationKind as R;
+        let is_restart =
+            |step: &ObjectStep| step.operation != Operation::Create && step.edits.is_empty();
+        let action = match action.kind() {
+            R::Change if action.remediation.steps().iter().all(is_restart) => R::RolloutRestart,
+            kind => kind,
+        };
         let (next, source) = match (self, action) {
             (_, R::ExpandVolume | R::RenewCertificate) => return None,
             _ if action.is_containment() => return None,
@@ -148,6 +158,17 @@ impl ManagingTool {
             (_, R::RolloutRestart) | (Self::Operator { .. }, _) => return None,
             // The actuator knows whether the change goes through git, and its preview says so.
             (Self::ArgoCd { .. } | Self::Flux { .. }, _) => return None,
+            // Helm keeps its record in Secrets, which Picket does not write.
+            (Self::Helm { release, namespace }, R::Change) => {
+                let place = namespace
+                    .as_ref()
+                    .map(|name| format!(" --namespace {name}"));
+                return Some(format!(
+                    "The next Helm upgrade reverts it. If the fault came with the last upgrade, \
+                     `helm rollback {release}{}` also takes it out of the release.",
+                    place.unwrap_or_default()
+                ));
+            }
             (Self::Helm { release, .. }, _) => ("Helm upgrade", format!("the release {release}")),
             (Self::Kubectl, _) => ("`kubectl apply`", "the manifest".to_owned()),
         };

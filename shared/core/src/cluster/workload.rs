@@ -1,13 +1,17 @@
 //! The kinds of workloads that Picket changes, and the circumstances that affect a change.
 
 use crate::action::{Action, RemediationKind};
+use crate::effects::Release;
 use crate::ids::ServiceId;
 use crate::limits::{Message, Wording};
 use crate::owner::ManagingTool;
 use crate::revisions::RevisionHistory;
+use crate::steps::ObjectStep;
 use crate::time::Timestamp;
 use serde::{Deserialize, Serialize};
+use serde_json::Value;
 use std::fmt;
+use std::mem::discriminant;
 
 /// Names of sidecar containers that other systems add to a workload.
 pub const KNOWN_SIDECARS: [&str; 17] = [
@@ -113,15 +117,38 @@ pub enum UpdateHold {
 }
 
 impl UpdateHold {
+    /// Reads the setting from the `spec` of a workload.
+    #[must_use]
+    pub fn of_spec(spec: &Value) -> Option<Self> {
+        let strategy = &spec["updateStrategy"];
+        if spec["paused"] == true {
+            return Some(Self::Paused);
+        }
+        if strategy["type"] == "OnDelete" {
+            return Some(Self::OnDelete);
+        }
+        let pods = strategy["rollingUpdate"]["partition"].as_u64()?;
+        (pods > 0).then(|| Self::Partition(u32::try_from(pods).unwrap_or(u32::MAX)))
+    }
+
+    /// Returns true if the step takes this setting away, and sets no other.
+    pub(crate) fn is_lifted_by(self, step: &ObjectStep) -> bool {
+        let [before, after] = step.sides().map(|side| Self::of_spec(&side["spec"]));
+        before.is_some_and(|hold| discriminant(&hold) == discriminant(&self)) && after.is_none()
+    }
+
     /// Returns true if the setting would keep the action from pods that it must change. A partition
     /// does not block a rollback, because the release never reached the pods that it holds back.
     #[must_use]
-    pub const fn blocks(self, action: RemediationKind) -> bool {
-        action.replaces_pods()
-            && !matches!(
-                (self, action),
-                (Self::Partition(_), RemediationKind::Rollback)
-            )
+    pub fn blocks(self, action: &Action) -> bool {
+        let effects = action.effects();
+        let is_rollback = matches!(effects.release, Release::Revision(_));
+        let is_lifted = |step: &ObjectStep| step.is_of(&action.service) && self.is_lifted_by(step);
+        // A revert restarts pods only as its second write, which has its own check.
+        effects.replaces_pods
+            && action.kind() != RemediationKind::RevertChange
+            && !(is_rollback && matches!(self, Self::Partition(_)))
+            && !action.remediation.steps().iter().any(is_lifted)
     }
 }
 

@@ -213,8 +213,7 @@ impl Freeze {
     pub fn covers(&self, agent: AgentKind, action: &Action, now: Timestamp) -> bool {
         self.agent.is_none_or(|a| a == agent)
             && self.selects(&action.service)
-            && !self.except.contains(&action.kind())
-            && !self.except.contains(&action.kind().ruled_as())
+            && !action.is_permitted_by(|kind| self.except.contains(&kind))
             && self.when.is_active(now)
     }
 

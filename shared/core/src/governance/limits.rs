@@ -1,8 +1,10 @@
 //! Hard limits on actions, as pure functions. Agents evaluate them early to explain a refusal, but
 //! the coordinator's state machine makes the decision.
 
-use crate::action::{Action, Remediation, RemediationKind, Reversibility};
+use crate::action::{Action, RemediationKind, Reversibility};
+use crate::effects::{Effects, Isolates, Replicas};
 use crate::facts::{ClusterFacts, ServiceFacts};
+use crate::guard::Guard;
 use crate::ids::ServiceId;
 use crate::invariants::Invariant;
 use crate::manifest::MITIGATION_KINDS;
@@ -19,6 +21,7 @@ mod budget;
 mod data_sentences;
 mod exemptions;
 mod fleet_sentences;
+mod plan_sentences;
 mod playbook_sentences;
 mod sentences;
 mod steering_sentences;
@@ -265,37 +268,33 @@ pub fn cost_pods(counted: RolloutCost, action: &Action, facts: &ServiceFacts) ->
     }
 }
 
-/// Returns the number of pods that an action makes unavailable at the same time. For a rollout with
-/// an unknown strategy, this is a quarter of the pods, rounded up.
-fn unavailable_pods(counted: RolloutCost, action: &Action, facts: &ServiceFacts) -> u32 {
-    match &action.remediation {
-        _ if action.replaces_pods() => match facts.kept_ready {
-            // The Deployment controller counts broken pods against `maxUnavailable`, and removes
-            // them first. Other controllers may take down a ready pod next to a broken one.
-            Some(kept)
-                if counted == RolloutCost::Strategy
-                    && WorkloadKind::from_service(&action.service)
-                        == Some(WorkloadKind::Deployment) =>
-            {
-                facts.desired.min(facts.ready).saturating_sub(kept)
-            }
-            // Only pods that are ready now can become unavailable.
-            Some(kept) if counted != RolloutCost::Quarter => {
-                facts.desired.saturating_sub(kept).min(facts.ready)
-            }
-            None if counted == RolloutCost::Strategy && facts.ready == 0 => 0,
-            _ => facts.desired.max(facts.total).div_ceil(4).max(1),
-        },
-        Remediation::Scale { replicas, .. }
-        | Remediation::SetReplicaBounds { max: replicas, .. } => {
-            facts.total.max(facts.desired).saturating_sub(*replicas)
+/// Returns the number of pods that an action makes unavailable at the same time.
+#[must_use]
+pub fn unavailable_pods(counted: RolloutCost, action: &Action, facts: &ServiceFacts) -> u32 {
+    let (effects, pods) = (action.effects(), facts.total.max(facts.desired));
+    let removed = effects.pods_max.map_or(0, |max| pods.saturating_sub(max));
+    let replaced = match effects.kept_ready(facts) {
+        _ if !effects.replaces_pods => 0,
+        // The Deployment controller counts broken pods against `maxUnavailable`, and removes them
+        // first. Other controllers may take down a ready pod next to a broken one.
+        Some(kept)
+            if counted == RolloutCost::Strategy
+                && WorkloadKind::from_service(&action.service)
+                    == Some(WorkloadKind::Deployment) =>
+        {
+            facts.desired.min(facts.ready).saturating_sub(kept)
         }
-        Remediation::RevertChange { revert } => revert
-            .max_replicas()
-            .map_or(0, |max| facts.total.max(facts.desired).saturating_sub(max)),
-        Remediation::Quarantine => facts.total,
-        Remediation::QuarantinePod { .. } => facts.ready.min(1),
-        _ => 0,
+        // Only pods that are ready now can become unavailable.
+        Some(kept) if counted != RolloutCost::Quarter => {
+            facts.desired.saturating_sub(kept).min(facts.ready)
+        }
+        None if counted == RolloutCost::Strategy && facts.ready == 0 => 0,
+        _ => pods.div_ceil(4).max(1),
+    };
+    match effects.isolates {
+        Isolates::AllPods => facts.total,
+        Isolates::OnePod => facts.ready.min(1),
+        Isolates::NoPod => replaced.saturating_add(removed).min(pods.max(1)),
     }
 }
 
@@ -309,15 +308,13 @@ pub fn callers_would_notice(counted: RolloutCost, action: &Action, facts: &Servi
 /// Returns true if the action does not affect the service's callers: either as many pods stay ready
 /// as the workload's update strategy always keeps, or no pod was ready before.
 fn leaves_callers_unaffected(action: &Action, facts: &ServiceFacts) -> bool {
-    let kept = facts.kept_ready.filter(|kept| *kept > 0);
-    match &action.remediation {
-        _ if action.replaces_pods() => kept.is_some() || facts.ready == 0,
-        Remediation::QuarantinePod { .. } => facts.ready != 1,
-        Remediation::Scale { replicas, .. }
-        | Remediation::SetReplicaBounds { min: replicas, .. } => {
-            kept.is_some_and(|kept| *replicas >= kept)
-        }
-        _ => false,
+    let effects = action.effects();
+    let kept = effects.kept_ready(facts).filter(|kept| *kept > 0);
+    match effects.replicas.range() {
+        _ if effects.replaces_pods && facts.ready == 0 => true,
+        Some((min, _)) => kept.is_some_and(|kept| min >= kept),
+        None if effects.replaces_pods => kept.is_some(),
+        None => effects.isolates == Isolates::OnePod && facts.ready != 1,
     }
 }
 
@@ -384,10 +381,12 @@ pub fn check_target(
             wording.not_managed(service),
         ));
     }
-    // These are the remedies for a rollout whose new pods do not start.
-    let ends_rollout = action.kind() == RemediationKind::Rollback
-        || (action.kind() == RemediationKind::RevertChange && action.replaces_pods());
-    if known.foreign_rollout && !ends_rollout && disrupts {
+    if action.kind() == RemediationKind::Change && known.guard == Guard::Picket {
+        let why = wording.never_changes_picket();
+        broken.push(Violation::new(LimitRule::NotAllowed, None, why));
+    }
+    let effects = action.effects();
+    if known.foreign_rollout && !effects.ends_rollout && disrupts {
         broken.push(Violation::new(
             LimitRule::ForeignRollout,
             None,
@@ -410,35 +409,37 @@ pub fn check_target(
         let why = wording.pod_disruption_budget(allowed, service, cost);
         broken.push(Violation::new(LimitRule::DisruptionBudget, None, why));
     }
-    let most = known
-        .desired
-        .max(known.total)
-        .max(1)
-        .saturating_mul(SCALE_FACTOR_MAX);
-    if let Remediation::Scale { replicas, .. } | Remediation::SetReplicaBounds { max: replicas, .. } =
-        action.remediation
-        && replicas > most
+    broken.extend(check_replicas(service, &effects, known, wording));
+    broken
+}
+
+fn check_replicas(
+    service: &ServiceId,
+    effects: &Effects,
+    known: &ServiceFacts,
+    wording: Wording,
+) -> Vec<Violation> {
+    let mut broken = Vec::new();
+    let pods = known.desired.max(known.total).max(1);
+    let most = pods.saturating_mul(SCALE_FACTOR_MAX);
+    if let Some((_, max)) = effects.replicas.range()
+        && max > most
     {
-        let why = wording.too_many_replicas(service, known.desired, most, replicas);
+        let why = wording.too_many_replicas(service, known.desired, most, max);
         broken.push(Violation::new(LimitRule::ReplicaCeiling, None, why));
     }
-    if let Remediation::SetReplicaBounds { min, max, .. } = action.remediation
+    if let Replicas::Between { min, max, .. } = effects.replicas
         && !(1..=max).contains(&min)
     {
         let why = wording.invalid_replica_bounds(service, min, max);
         broken.push(Violation::new(LimitRule::ReplicaFloor, None, why));
     }
-    if let Remediation::Scale { replicas: 0, .. } = action.remediation
-        && !known.dependants.is_empty()
-    {
-        broken.push(Violation::new(
-            LimitRule::ReplicaFloor,
-            None,
-            wording.has_dependants(service, known.dependants.len()),
-        ));
+    if effects.stops_workload() && !known.dependants.is_empty() {
+        let why = wording.has_dependants(service, known.dependants.len());
+        broken.push(Violation::new(LimitRule::ReplicaFloor, None, why));
     }
     // Databases report no requests, so they look idle.
-    if matches!(action.remediation, Remediation::Scale { replicas: 0, .. })
+    if effects.stops_workload()
         && WorkloadKind::from_service(service) == Some(WorkloadKind::StatefulSet)
         && !known.may_scale_to_zero()
     {
@@ -471,13 +472,14 @@ fn blast_radius_violation(
 #[must_use]
 pub fn check_mitigation(action: &Action, known: Option<&ServiceFacts>) -> Option<Violation> {
     let desired = known.map_or(0, |known| known.desired);
-    let is_allowed = match action.remediation {
-        Remediation::Scale { replicas, from } => replicas > from.max(desired),
-        Remediation::SetReplicaBounds {
-            min, max, from_max, ..
-        } => max >= from_max.max(desired) && (max > from_max || min > desired),
-        _ => MITIGATION_KINDS.contains(&action.kind()),
+    let keeps_capacity = match action.effects().replicas {
+        Replicas::Exactly { from, to } => to > from.max(desired),
+        Replicas::Between { min, max, from_max } => {
+            max >= from_max.max(desired) && (max > from_max || min > desired)
+        }
+        Replicas::Same | Replicas::EarlierAutoscaler => true,
     };
+    let is_allowed = keeps_capacity && MITIGATION_KINDS.contains(&action.kind());
     (!is_allowed).then(|| {
         let why = Wording::Current.not_a_mitigation(action.kind());
         Violation::new(LimitRule::NotAllowed, Some(Invariant::I12), why)

@@ -203,7 +203,7 @@ impl PhaseCap {
         self.agent.is_none_or(|a| a == agent)
             && self
                 .kind
-                .is_none_or(|k| k == action.kind() || k == action.kind().ruled_as())
+                .is_none_or(|k| k == action.kind() || action.ruled_as().contains(&k))
             && self.selects(&action.service)
     }
 }

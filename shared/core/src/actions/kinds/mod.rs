@@ -1,7 +1,7 @@
-//! One file for each kind of action: its preconditions, its undo, its fields and its sentences.
+//! One file for each kind of action: its preconditions, effects, object, fields and sentences.
 
 mod certificate;
-mod change;
+pub(crate) mod change;
 pub mod hardening;
 pub mod pod_level;
 pub mod quarantine;
@@ -13,8 +13,10 @@ pub mod rollback;
 mod scaling;
 pub mod volume;
 
-use crate::action::{Remediation, RemediationKind, Reversibility};
+use crate::action::{Action, Remediation, RemediationKind, Reversibility};
+use crate::effects::{Effects, Isolates, Release, Replicas};
 use crate::ids::ServiceId;
+use crate::outcome::ObjectRef;
 use crate::precondition::Precondition;
 use crate::quantity;
 use crate::words::Replaced;
@@ -29,6 +31,25 @@ pub(crate) struct Properties {
     pub undo: Reversibility,
     pub replaces_pods: bool,
     pub preconditions: &'static [Precondition],
+}
+
+impl Properties {
+    /// Returns the effects of an action whose parameters add none.
+    const fn effects(&self) -> Effects {
+        Effects {
+            undo: self.undo,
+            replaces_pods: self.replaces_pods,
+            ends_rollout: false,
+            release: Release::Same,
+            max_unavailable: None,
+            replicas: Replicas::Same,
+            pods_max: None,
+            may_remove_all_pods: false,
+            isolates: Isolates::NoPod,
+            expanded_claim: None,
+            widens_exposure: false,
+        }
+    }
 }
 
 /// The two ways to describe an action.
@@ -62,6 +83,76 @@ impl RemediationKind {
             Self::RevertChange => revert::PROPERTIES,
             Self::Change => change::PROPERTIES,
         }
+    }
+}
+
+impl Action {
+    #[must_use]
+    pub fn effects(&self) -> Effects {
+        use Remediation as R;
+        match &self.remediation {
+            R::Rollback { to_revision } => rollback::effects(*to_revision),
+            R::Scale { replicas, from } => scaling::effects(*replicas, *from),
+            R::SetReplicaBounds {
+                min, max, from_max, ..
+            } => scaling::bounds_effects(*min, *max, *from_max),
+            R::ExpandVolume { claim, .. } => volume::effects(claim),
+            R::Quarantine => quarantine::effects(Isolates::AllPods),
+            R::QuarantinePod { .. } => quarantine::effects(Isolates::OnePod),
+            R::RevertChange { revert } => revert::effects(revert),
+            R::Change { steps } => change::effects(&self.service, steps),
+            R::RolloutRestart
+            | R::SetMemoryLimit { .. }
+            | R::SetResources { .. }
+            | R::SetRequests { .. }
+            | R::RenewCertificate { .. }
+            | R::DenyTraffic { .. }
+            | R::Harden { .. } => self.kind().properties().effects(),
+        }
+    }
+
+    /// Returns the objects that the action names: one, or one for each step of a change. A renewal
+    /// names a Secret and writes its Certificate; every other action writes the object itself.
+    #[must_use]
+    pub fn objects(&self) -> Vec<ObjectRef> {
+        use Remediation as R;
+        let service = &self.service;
+        let named = |kind: &str, name: &str| object_beside(service, kind, name);
+        vec![match &self.remediation {
+            // A change without steps is refused, but has an object like every action.
+            R::Change { steps } if !steps.is_empty() => {
+                let objects = steps.iter().map(|step| &step.object);
+                return objects
+                    .map(|object| named(&object.kind, &object.name))
+                    .collect();
+            }
+            R::RevertChange { revert } => named(&revert.object.kind, &revert.object.name),
+            R::SetReplicaBounds { autoscaler, .. } => named(scaling::AUTOSCALER, autoscaler),
+            R::ExpandVolume { claim, .. } => named("PersistentVolumeClaim", claim),
+            R::RenewCertificate { secret } => named("Secret", secret),
+            R::Quarantine => named("NetworkPolicy", &quarantine::policy_name(&service.name)),
+            R::DenyTraffic { cluster_wide } => quarantine::deny_policy(service, *cluster_wide),
+            R::QuarantinePod { pod } => named("Pod", pod),
+            R::RolloutRestart
+            | R::Rollback { .. }
+            | R::Scale { .. }
+            | R::SetMemoryLimit { .. }
+            | R::SetResources { .. }
+            | R::SetRequests { .. }
+            | R::Harden { .. }
+            | R::Change { .. } => named(
+                service.kind().unwrap_or("Deployment"),
+                service.workload_name(),
+            ),
+        }]
+    }
+}
+
+fn object_beside(service: &ServiceId, kind: &str, name: &str) -> ObjectRef {
+    ObjectRef {
+        kind: kind.to_owned(),
+        namespace: service.namespace.clone(),
+        name: name.to_owned(),
     }
 }
 

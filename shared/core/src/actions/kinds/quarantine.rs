@@ -1,11 +1,13 @@
 //! The names that a quarantine uses in a cluster, and its NetworkPolicy before and after it is lifted.
 
-use super::{Properties, Style};
+use super::{Properties, Style, object_beside};
 use crate::action::{Digest, RemediationKind, Reversibility};
 use crate::cause::Cause;
+use crate::effects::{Effects, Isolates};
 use crate::hardening::MISSING_HARDENING;
 use crate::ids::ServiceId;
 use crate::manifest::AgentManifest;
+use crate::outcome::ObjectRef;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value, json};
 
@@ -24,6 +26,26 @@ pub(super) const PROPERTIES: Properties = Properties {
     // A quarantine has no preconditions, because it must not be delayed.
     preconditions: &[],
 };
+
+pub(super) fn effects(isolates: Isolates) -> Effects {
+    Effects {
+        isolates,
+        ..PROPERTIES.effects()
+    }
+}
+
+/// Returns the policy that denies the traffic of a workload's quarantined pods.
+#[must_use]
+pub fn deny_policy(service: &ServiceId, cluster_wide: bool) -> ObjectRef {
+    if !cluster_wide {
+        return object_beside(service, "NetworkPolicy", &pod_policy_name(&service.name));
+    }
+    ObjectRef {
+        kind: "ClusterNetworkPolicy".to_owned(),
+        namespace: String::new(),
+        name: cluster_policy_name(service),
+    }
+}
 
 pub(super) fn describe(style: Style<'_>) -> String {
     match style {

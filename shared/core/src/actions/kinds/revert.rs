@@ -1,10 +1,12 @@
 //! The remedy `revert_change`. The state machine calls these functions, so changing an answer needs
 //! a new rule level.
 
+use super::scaling::AUTOSCALER;
 use super::{Fields, Properties, Style, escape_segment, values_at};
 use crate::action::{Digest, RemediationKind, Reversibility};
 use crate::cause::Cause;
 use crate::change::{ChangedObject, FieldChange, FieldPath, FieldValue, PathStep};
+use crate::effects::{Effects, Replicas};
 use crate::ids::AgentKind;
 use crate::limits::{Message, Wording};
 use crate::manifest::AgentManifest;
@@ -19,7 +21,6 @@ pub const REVERT_BYTES_MAX: usize = 16 * 1024;
 /// Maximum number of reverts on offer for one workload.
 pub const OFFERS_MAX: usize = 8;
 
-const AUTOSCALER: &str = "HorizontalPodAutoscaler";
 /// The fields of a Service's spec that the API server assigns, or that can capture any address.
 const ADDRESSES: [&str; 4] = [
     "clusterIP",
@@ -34,6 +35,23 @@ pub(super) const PROPERTIES: Properties = Properties {
     // The object must be as the change left it, which is part of the action itself.
     preconditions: &[],
 };
+
+pub(super) fn effects(revert: &Revert) -> Effects {
+    let restarts = revert.needs_restart;
+    Effects {
+        replaces_pods: restarts,
+        ends_rollout: restarts,
+        replicas: if revert.is_of_autoscaler() {
+            Replicas::EarlierAutoscaler
+        } else {
+            Replicas::Same
+        },
+        pods_max: revert.max_replicas().filter(|_| !restarts),
+        may_remove_all_pods: revert.has_unknown_scale() && !restarts,
+        widens_exposure: revert.widens_exposure(),
+        ..PROPERTIES.effects()
+    }
+}
 
 pub(super) fn describe(style: Style<'_>, revert: &Revert) -> String {
     let change = format!(
@@ -83,12 +101,7 @@ impl Revert {
             "Service" | "Ingress" | AUTOSCALER if !self.needs_restart => "spec",
             _ => return Err(wording.kind_not_revertible()),
         };
-        // The names become part of a request's path.
-        let is_name = |name: &str| {
-            name.starts_with(|c: char| c.is_ascii_alphanumeric())
-                && (name.chars()).all(|c| matches!(c, 'a'..='z' | '0'..='9' | '-' | '.'))
-        };
-        if !is_name(&object.namespace) || !is_name(&object.name) {
+        if !is_object_name(&object.namespace) || !is_object_name(&object.name) {
             return Err(wording.invalid_object_name());
         }
         let size = serde_json::to_vec(self).map_or(usize::MAX, |bytes| bytes.len());
@@ -124,26 +137,9 @@ impl Revert {
         (!is_trusted).then(|| wording.revert_needs_person())
     }
 
-    /// Returns false only if it is certain that no client, host, path or outer port is added, and
-    /// that no selector loses a label.
     #[must_use]
     pub fn widens_exposure(&self) -> bool {
-        // These say how a request gets to its backend, and not who may send it.
-        let inner: &[&str] = match self.object.kind.as_str() {
-            "Service" => &["targetPort", "appProtocol", "sessionAffinity"],
-            "Ingress" => &["port"],
-            _ => return false,
-        };
-        let outer = |value| exact(value).map(|value| without(value, inner));
-        !self.fields.iter().all(|field| match keys(field)[..] {
-            ["spec", "selector", _] => field.before != FieldValue::Absent,
-            ["spec", "selector"] => false,
-            ["spec", "type"] => exact(&field.before) == Some(json!("ClusterIP")),
-            ref keys => {
-                keys.iter().any(|key| inner.contains(key))
-                    || outer(&field.before) == outer(&field.after)
-            }
-        })
+        widens_exposure(&self.object.kind, &self.fields)
     }
 
     #[must_use]
@@ -177,6 +173,35 @@ impl Revert {
             _ => false,
         })
     }
+}
+
+/// Returns false only if it is certain that no client, host, path or outer port is added, and
+/// that no selector loses a label.
+pub(super) fn widens_exposure(kind: &str, taken_back: &[FieldChange]) -> bool {
+    // These say how a request gets to its backend, and not who may send it.
+    let inner: &[&str] = match kind {
+        "Service" => &["targetPort", "appProtocol", "sessionAffinity"],
+        "Ingress" => &["port"],
+        _ => return false,
+    };
+    let outer = |value| exact(value).map(|value| without(value, inner));
+    !taken_back.iter().all(|field| match keys(field)[..] {
+        ["spec", "selector", _] => field.before != FieldValue::Absent,
+        ["spec", "selector"] => false,
+        ["spec", "type"] => exact(&field.before) == Some(json!("ClusterIP")),
+        ref keys => {
+            keys.iter().any(|key| inner.contains(key))
+                || outer(&field.before) == outer(&field.after)
+        }
+    })
+}
+
+/// Returns true if the name is safe as a part of a request's path.
+pub(crate) fn is_object_name(name: &str) -> bool {
+    name.starts_with(|c: char| c.is_ascii_alphanumeric())
+        && name
+            .chars()
+            .all(|c| matches!(c, 'a'..='z' | '0'..='9' | '-' | '.'))
 }
 
 /// Returns the fields that take the change back in a cluster.

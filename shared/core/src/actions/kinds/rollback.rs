@@ -3,6 +3,7 @@
 use super::{Fields, Properties, Style};
 use crate::action::{Action, Remediation, Reversibility};
 use crate::change::WayBack;
+use crate::effects::{Effects, Release};
 use crate::owner::ManagingTool;
 use crate::ports::Readings;
 use crate::precondition::Precondition::{NotPaused, WithinQuota};
@@ -14,6 +15,14 @@ pub(super) const PROPERTIES: Properties = Properties {
     // A rollback is the remedy for a rollout that does not finish, and ends it.
     preconditions: &[NotPaused, WithinQuota],
 };
+
+pub(super) fn effects(to_revision: i64) -> Effects {
+    Effects {
+        ends_rollout: true,
+        release: Release::Revision(to_revision),
+        ..PROPERTIES.effects()
+    }
+}
 
 pub(super) fn describe(style: Style<'_>, to_revision: i64) -> String {
     match style {

@@ -2,10 +2,13 @@
 
 use super::{Fields, Properties, Style, Target};
 use crate::action::Reversibility;
+use crate::effects::{Effects, Replicas};
 use crate::precondition::Precondition::{
     BoundsNotManaged, NotAutoscaled, ScalesTheService, WithinQuota,
 };
 use crate::words::count;
+
+pub(super) const AUTOSCALER: &str = "HorizontalPodAutoscaler";
 
 pub(super) const SCALE: Properties = Properties {
     undo: Reversibility::Exact,
@@ -18,6 +21,22 @@ pub(super) const BOUNDS: Properties = Properties {
     replaces_pods: false,
     preconditions: &[ScalesTheService, BoundsNotManaged],
 };
+
+pub(super) fn effects(to: u32, from: u32) -> Effects {
+    Effects {
+        replicas: Replicas::Exactly { from, to },
+        pods_max: Some(to),
+        ..SCALE.effects()
+    }
+}
+
+pub(super) fn bounds_effects(min: u32, max: u32, from_max: u32) -> Effects {
+    Effects {
+        replicas: Replicas::Between { min, max, from_max },
+        pods_max: Some(max),
+        ..BOUNDS.effects()
+    }
+}
 
 pub(super) fn describe(style: Style<'_>, replicas: u32, from: u32) -> String {
     match style {

@@ -2,6 +2,7 @@
 
 use super::{Fields, Properties, Style, Target};
 use crate::action::Reversibility;
+use crate::effects::Effects;
 use crate::precondition::Precondition::{Bound, NoGreatLeap};
 use crate::quantity::{format_bytes, parse_json_field};
 use crate::words::format_size;
@@ -14,6 +15,13 @@ pub(super) const PROPERTIES: Properties = Properties {
     // The dry run checks whether the storage class allows expansion.
     preconditions: &[Bound, NoGreatLeap],
 };
+
+pub(super) fn effects(claim: &str) -> Effects {
+    Effects {
+        expanded_claim: Some(claim.to_owned()),
+        ..PROPERTIES.effects()
+    }
+}
 
 pub(super) fn describe(style: Style<'_>, claim: &str, size_bytes: u64) -> String {
     let gibibytes = size_bytes as f64 / (1u64 << 30) as f64;

@@ -11,7 +11,7 @@ use crate::proposal::Proposal;
 pub const STEPS_PER_HOUR_MAX: usize = 3;
 
 /// Returns true if `later` gives a service more of what `earlier` gave it, widens its
-/// containment, or reverts a change of another object (I5).
+/// containment, reverts a change of another object, or restores other fields (I5).
 #[must_use]
 pub fn is_further_step(later: &Remediation, earlier: &Remediation) -> bool {
     use Remediation as R;
@@ -58,6 +58,9 @@ pub fn is_further_step(later: &Remediation, earlier: &Remediation) -> bool {
         (R::RevertChange { revert }, R::RevertChange { revert: before }) => {
             !revert.shares_object(before)
         }
+        (R::Change { steps }, R::Change { steps: before }) => !steps
+            .iter()
+            .any(|step| before.iter().any(|done| done.overlaps(step))),
         _ => false,
     }
 }
@@ -79,6 +82,10 @@ pub fn is_left_to_approver(
         && (is_mitigation || (proposal.model.is_some() && is_reversible))
     {
         return true;
+    }
+    // A restore needs approval, and the workload has had that number of replicas.
+    if rule == LimitRule::ReplicaCeiling && !proposal.action.remediation.steps().is_empty() {
+        return known.is_some_and(|known| known.desired == 0);
     }
     let is_cheap = match proposal.action.remediation {
         Remediation::RolloutRestart => true,

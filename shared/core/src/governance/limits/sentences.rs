@@ -105,6 +105,36 @@ messages! {
     }
     revert_widens_exposure(kind, name) { current: "{kind} {name} may expose more afterwards" }
     reverted_before(kind, name) { current: "Picket has just reverted a change of {kind} {name}" }
+    invalid_change_size(steps, bytes) {
+        current: "a restore writes 1 to {steps} objects, and has at most {bytes} bytes",
+    }
+    steps_out_of_order() {
+        current: "a restore has one step for each object: ConfigMaps, Services and then workloads, \
+            each sorted by kind and name",
+    }
+    malformed_step(name) { current: "the step for {name} is malformed, or its edits overlap" }
+    kind_out_of_bounds() {
+        current: "Picket restores only Deployments, StatefulSets, DaemonSets, Services and \
+            ConfigMaps, and creates only the last two",
+    }
+    never_changes(field) { current: "a restore never sets `{field}` like this, so only a person can" }
+    never_adds(list) { current: "a restore never adds to `{list}`, so only a person can" }
+    never_adds_secret(field) {
+        current: "a restore never adds a reference to a Secret (`{field}`), so only a person can",
+    }
+    never_opens_volume(field) {
+        current: "a restore gives new access only to a ConfigMap, a claim or a pod's own files \
+            (`{field}`), so only a person can do this",
+    }
+    never_reaches_host(field) {
+        current: "a restore never opens a node's port or sends requests to another host \
+            (`{field}`), so only a person can",
+    }
+    never_expands(field) {
+        current: "a restore never writes a value with `$(`, which can reveal a Secret (`{field}`), \
+            so only a person can",
+    }
+    never_changes_picket() { current: "a restore never changes Picket itself" }
     unknown_blast_radius(service) {
         current: "the blast radius is unknown: callers of {service} would notice this action, and \
             the cluster has no traces or `picket flows` to show them",

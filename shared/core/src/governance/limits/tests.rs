@@ -1,4 +1,5 @@
 use super::*;
+use crate::action::Remediation;
 use std::collections::BTreeMap;
 
 fn cluster_facts(services: usize, pods: u32) -> ClusterFacts {

@@ -1,7 +1,7 @@
 //! The part of the policy that concerns one agent.
 
 use super::{AgentPromotion, PhaseCap, PlaceLimits, Policy, SettingValues};
-use crate::action::{RemediationKind, Reversibility};
+use crate::action::{Action, RemediationKind, Reversibility};
 use crate::freeze::{Freeze, FreezeTime};
 use crate::ids::AgentKind;
 use crate::limits::{LimitRule, LimitRules, Violation, Wording, check_confidence, check_cooldown};
@@ -74,6 +74,12 @@ impl AgentLimits {
         listed.is_none_or(|all| all.contains(&kind) || all.contains(&kind.ruled_as()))
     }
 
+    /// Unlike [`Self::allows`], this also asks for each kind whose fields a change touches.
+    #[must_use]
+    pub fn allows_action(&self, action: &Action) -> bool {
+        action.is_permitted_by(|kind| self.allows(kind))
+    }
+
     /// Returns the limits that the proposal violates, each with its key under `path`.
     pub(super) fn check(
         &self,
@@ -84,8 +90,10 @@ impl AgentLimits {
     ) -> Vec<Violation> {
         let (agent, service) = (proposal.agent, &proposal.action.service);
         let (kind, wording) = (proposal.action.kind(), Wording::Current);
-        let remedy = (!self.allows(kind)).then(|| {
-            let why = wording.remedy_not_in_policy(agent, kind);
+        let remedy = (!self.allows_action(&proposal.action)).then(|| {
+            let mut touched = proposal.action.ruled_as().into_iter();
+            let missing = touched.find(|other| self.allows(kind) && !self.allows(*other));
+            let why = wording.remedy_not_in_policy(agent, missing.unwrap_or(kind));
             Violation::new(LimitRule::NotAllowed, None, why)
         });
         let (confidence_key, needed) = if kind.reversibility() == Reversibility::None

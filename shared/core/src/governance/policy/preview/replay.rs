@@ -271,6 +271,9 @@ impl<'a> Replay<'a> {
         {
             why.push(format!("severity {severity} needs approval"));
         }
+        if !past.proposal.action.remediation.steps().is_empty() && why.is_empty() {
+            why.push("a restore always needs approval".to_owned());
+        }
         if let Some(revert) = revert {
             let reason = revert.approval_reason(policy.revert_without_approval);
             why.extend(reason.map(String::from));
