@@ -19,7 +19,7 @@ use picket_core::coordination::LedgerEntry;
 use picket_core::ids::EntryId;
 use picket_core::ledger::EntryState;
 use picket_core::limits::{LimitRule, Violation};
-use picket_core::mitigation::MITIGATION;
+use picket_core::origin::Origin;
 use picket_core::outcome::Outcome;
 use picket_core::pages::{ProblemPage, StepKind};
 use picket_core::parts::{PartHealth, PartState};
@@ -338,14 +338,14 @@ fn format_footer(entry: &LedgerEntry) -> String {
         .as_ref()
         .map(|p| format!(", undoes {}", name(p.as_str())))
         .unwrap_or_default();
-    let author = match &entry.requested_by {
-        Some(person) => format!("requested by {}", name(person)),
-        None if entry.proposal.is_suggested() => format!(
+    let author = match (&entry.requested_by, entry.proposal.origin()) {
+        (Some(person), _) => format!("requested by {}", name(person)),
+        (None, Origin::Suggestion) => format!(
             "suggested by {}",
             name(entry.proposal.model.as_deref().unwrap_or_default())
         ),
-        None if entry.proposal.is_requested() => "requested by a person".to_owned(),
-        None => format!("proposed by {}", entry.proposal.agent),
+        (None, Origin::Request) => "requested by a person".to_owned(),
+        (None, _) => format!("proposed by {}", entry.proposal.agent),
     };
     let incident = entry.proposal.named_incident();
     let incident = incident.map(|id| format!(", incident {}", name(id.as_str())));
@@ -363,7 +363,7 @@ fn approval_request_summary(entry: &LedgerEntry, now: Timestamp) -> MessageConte
     let facts = &mut page.facts;
     if let Some(playbook) = &entry.playbook {
         facts.push(("Playbook", sanitize_line(&playbook.name, NAME_CHARS_MAX)));
-    } else if !proposal.is_requested() && proposal.cause != MITIGATION {
+    } else if proposal.origin().names_cause() {
         // A mitigation has its suspicion under Why.
         facts.push(("Cause", proposal.describe_cause()));
     }
@@ -441,7 +441,6 @@ fn page_summary(entry: &LedgerEntry) -> MessageContent {
     let facts = &mut page.facts;
     facts.push(("Cause", entry.proposal.describe_cause()));
     facts.extend(describe_actuator_report(entry).map(|text| ("Reported", text)));
-    facts.extend(describe_steps(entry).map(|lines| ("Steps", lines)));
     facts.extend(describe_outcome(entry).map(|text| ("Result", text)));
     let is_refused = |one: &Violation| one.rule == LimitRule::NotPossible;
     if (entry.state == EntryState::Settled && !entry.violations.is_empty())
@@ -482,7 +481,7 @@ fn decided_request_summary(entry: &LedgerEntry) -> MessageContent {
     }
     facts.extend(describe_outcome(entry).map(|text| ("Result", text)));
     facts.extend(describe_actuator_report(entry).map(|text| ("Reported", text)));
-    facts.extend(describe_steps(entry).map(|lines| ("Steps", lines)));
+    facts.extend(describe_steps(entry).map(|text| ("Steps", text)));
     facts.extend(
         entry
             .history

@@ -7,6 +7,7 @@ use picket_core::action::{Action, Remediation};
 use picket_core::action_query::ActionReview;
 use picket_core::change::{FieldChange, PathStep, WayBack};
 use picket_core::coordination::LedgerEntry;
+use picket_core::effects::{Isolates, Replicas};
 use picket_core::incident_record::IncidentRecord;
 use picket_core::kinds::{Fields, Target, values_at};
 use picket_core::ledger::EntryState;
@@ -128,21 +129,31 @@ fn object_rows(objects: Vec<ObjectDiff>, is_undo: bool, shows_rollout: bool) -> 
     rows
 }
 
-/// Adds the rollout. An action without known fields is shown by its own description.
+/// Adds the rollout. An action without known fields is shown by its effects, or else by its own
+/// description.
 fn with_effects(action: &Action, fields: Vec<FieldDiff>, is_ahead: bool) -> Vec<Change> {
-    let mut rows: Vec<_> = fields.into_iter().map(to_change).collect();
-    // The page reverses the rows of an applied action to show its undo, which replaces pods too.
-    if action.replaces_pods() && (is_ahead || rows.is_empty()) {
-        rows.push(rollout_row());
+    let (effects, objects) = (action.effects(), action.objects());
+    if !fields.is_empty() {
+        // The page reverses the rows of an applied action to show its undo, which replaces pods too.
+        let rollout = (effects.replaces_pods && is_ahead).then(rollout_row);
+        return fields.into_iter().map(to_change).chain(rollout).collect();
     }
-    if rows.is_empty() {
-        let description = describe_repair(action, None);
-        for object in action.objects() {
-            let name = format!("{} {}", object.kind, object.name);
-            rows.push(row(&name, "as before", &description));
-        }
-    }
-    rows
+    let names: Vec<_> = objects
+        .iter()
+        .map(|object| format!("{} {}", object.kind, object.name))
+        .collect();
+    let name = names.join(", ");
+    vec![match (effects.replicas, effects.isolates) {
+        _ if effects.replaces_pods => rollout_row(),
+        (Replicas::Exactly { from, to }, _) => row("replicas", &from.to_string(), &to.to_string()),
+        (_, Isolates::OnePod) => row(&name, "serving", "quarantined, and replaced"),
+        (_, Isolates::AllPods) => row(
+            "network traffic",
+            "allowed",
+            "blocked, unless a policy allows it",
+        ),
+        _ => row(&name, "as before", &describe_repair(action, None)),
+    }]
 }
 
 /// Returns what the actuator or a pull request changes. For an undo, that is its parent's change.
@@ -249,9 +260,9 @@ fn known_target(action: &Action, now: &Readings) -> Value {
             Some(units),
         );
     }
-    let objects = action.objects();
+    let expanded = action.effects().expanded_claim;
     let mut volumes = now.volumes.iter();
-    let volume = volumes.find(|(claim, ..)| objects.iter().any(|object| object.name == *claim));
+    let volume = volumes.find(|(claim, ..)| expanded.as_ref() == Some(claim));
     let size = volume.map(|(_, bytes, ..)| format_bytes(*bytes as u64));
     let containers: Vec<_> = containers.into_values().collect();
     json!({"spec": {
@@ -361,7 +372,11 @@ mod tests {
             ),
             (
                 json!({"kind": "quarantine_pod", "pod": "cart-1"}),
-                vec!["Pod cart-1: as before > Quarantine pod cart-1"],
+                vec!["Pod cart-1: serving > quarantined, and replaced"],
+            ),
+            (
+                json!({"kind": "expand_volume", "claim": "logs", "size_bytes": 2_u64 << 30}),
+                vec!["PersistentVolumeClaim logs: as before > Expand volume logs to 2 GiB"],
             ),
         ] {
             let action = Action {

@@ -6,6 +6,7 @@ use picket_core::action::Digest;
 use picket_core::coordination::{Choice, LedgerEntry};
 use picket_core::ledger::EntryState;
 use picket_core::limits::LimitRule;
+use picket_core::origin::Origin;
 use picket_core::outcome::{Containment, Outcome, Receipt, Report};
 use picket_core::phase::Phase;
 use picket_core::proposal::Work;
@@ -289,10 +290,12 @@ fn checked_limits(entry: &LedgerEntry) -> Vec<Rule> {
     });
     if passed && entry.parent.is_none() {
         let mut left_out: Vec<_> = entry.violations.iter().map(|v| v.rule).collect();
-        if entry.proposal.is_requested() {
-            left_out.extend([LimitRule::Confidence, LimitRule::StaleEvidence]);
-        } else if entry.proposal.is_playbook() {
-            left_out.push(LimitRule::Confidence);
+        match entry.proposal.origin() {
+            Origin::Request | Origin::Suggestion => {
+                left_out.extend([LimitRule::Confidence, LimitRule::StaleEvidence]);
+            }
+            Origin::Playbook => left_out.push(LimitRule::Confidence),
+            Origin::Rules | Origin::Offer | Origin::Model | Origin::Mitigation => {}
         }
         rules.extend(
             words::LISTED_LIMITS

@@ -16,7 +16,7 @@ use picket_core::incident::IncidentStatus;
 use picket_core::incident_record::IncidentRecord;
 use picket_core::investigation::PublishedInvestigation;
 use picket_core::ledger::EntryState;
-use picket_core::mitigation::MITIGATION;
+use picket_core::origin::Origin;
 use picket_core::outcome::Adjudication;
 use picket_core::parts::{Part, merged_blind_spots};
 use picket_core::readers::{Reader, Sharing};
@@ -334,6 +334,7 @@ impl View {
         let severity = entry.policy_severity().number();
         let policy = self.polled.policy.as_deref().map(|view| &view.policy);
         let needs_two = |n: u8| policy.is_some_and(|all| all.two_person_severities.contains(&n));
+        let origin = entry.proposal.origin();
         match &entry.first_approved_by {
             _ if entry.state != EntryState::AwaitingApproval => String::new(),
             _ if entry.pull_request().is_some() => String::new(),
@@ -342,14 +343,13 @@ impl View {
                 format!("Severity {severity} needs two people's approval.")
             }
             None if needs_two(severity) => "An offer needs two people's approval.".to_owned(),
-            None if entry.proposal.cause == MITIGATION && needs_two(2) => {
-                "A mitigation needs two people's approval.".to_owned()
-            }
-            None if entry.proposal.is_suggested() && needs_two(2) => {
-                "A suggestion needs two people's approval.".to_owned()
-            }
-            None if entry.proposal.is_requested() && needs_two(2) => {
-                "A requested action needs two people's approval.".to_owned()
+            None if needs_two(2) && origin.rules().lacks_diagnosis => {
+                let subject = match origin {
+                    Origin::Mitigation => "A mitigation",
+                    Origin::Suggestion => "A suggestion",
+                    _ => "A requested action",
+                };
+                format!("{subject} needs two people's approval.")
             }
             None => String::new(),
         }

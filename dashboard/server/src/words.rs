@@ -218,7 +218,7 @@ pub fn format_count(n: usize, one: &str, many: &str) -> String {
 pub fn describe_way_back(suspect: &Suspect) -> (String, &str) {
     let (how, to_apply) = match &suspect.way_back {
         WayBack::Revert(_) => ("Picket can revert it.".to_owned(), ""),
-        WayBack::Restore(_) => ("Picket can restore the earlier state.".to_owned(), ""),
+        WayBack::Restore(_) => (format!("Picket can {}.", suspect.restore_clause()), ""),
         WayBack::OwnRemedy => ("A rollback or scaling takes it back.".to_owned(), ""),
         // The store redacts what it keeps, and the placeholder must not be applied.
         WayBack::Command(text)

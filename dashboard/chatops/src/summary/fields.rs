@@ -29,7 +29,13 @@ pub(super) fn describe_outcome(entry: &LedgerEntry) -> Option<String> {
 
 pub(super) fn describe_actuator_report(entry: &LedgerEntry) -> Option<String> {
     let text = describe_report(entry.report.as_ref()?);
-    Some(sanitize_line(&text, FIELD_VALUE_CHARS_MAX))
+    // The report of a plan names each of its objects.
+    let max = if entry.steps.is_empty() {
+        FIELD_VALUE_CHARS_MAX
+    } else {
+        BODY_CHARS_MAX
+    };
+    Some(sanitize_line(&text, max))
 }
 
 /// Returns what the approver agrees to: the steps of a change, or else the lines of the preview.
@@ -48,9 +54,9 @@ pub(super) fn describe_diff(entry: &LedgerEntry) -> Option<String> {
     (!lines.is_empty()).then(|| sanitize_list(&lines))
 }
 
-/// Returns the state of each step, once a change of several objects has begun.
+/// Returns the state of each step while a plan runs. Afterwards its report has them.
 pub(super) fn describe_steps(entry: &LedgerEntry) -> Option<String> {
-    let progress = ObjectDiff::progress(entry)?;
+    let progress = ObjectDiff::progress(entry).filter(|_| entry.report.is_none())?;
     Some(sanitize_line(&progress, BODY_CHARS_MAX))
 }
 

@@ -21,11 +21,10 @@ fn receipt() -> Receipt {
             namespace: "shop".to_owned(),
             name: "cart".to_owned(),
         },
-        before: Default::default(),
-        after: Default::default(),
         resource_version_before: "1".to_owned(),
         resource_version_after: "2".to_owned(),
         applied_at: START_TIME,
+        ..Receipt::default()
     }
 }
 

@@ -119,14 +119,14 @@ fn restore_shows_its_diff_and_later_its_steps_but_no_hash() {
         assert_says(&body, &[start, "DB: the value from before 14:02"]);
         assert_lacks(&all_text(&body), &RESTORE_NOISE);
     }
-    entry.steps = vec![StepState::Applied, StepState::Failed, StepState::NotStarted];
-    let page = slack_body(
-        MessageKind::Page,
-        &move_to(entry, EntryState::Indeterminate),
-    );
-    let steps =
-        "ConfigMap settings: applied; Service cart: not applied; Deployment cart: not started";
-    assert_says(&page, &[steps]);
+    entry.steps = vec![
+        StepState::Applied,
+        StepState::Running,
+        StepState::NotStarted,
+    ];
+    let running = slack_body(MessageKind::Answered, &move_to(entry, EntryState::Claimed));
+    let steps = "ConfigMap settings: applied; Service cart: running; Deployment cart: not started";
+    assert_says(&running, &[steps]);
 }
 
 #[test]

@@ -26,7 +26,10 @@ fn named(text: &str) -> Option<String> {
 pub fn to_choice(kind: RemediationKind) -> Choice {
     Choice {
         id: kind.to_string(),
-        words: kind.as_str().replace('_', " "),
+        words: match kind {
+            RemediationKind::Change => "restore".to_owned(),
+            _ => kind.as_str().replace('_', " "),
+        },
     }
 }
 

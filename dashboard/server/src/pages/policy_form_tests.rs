@@ -64,6 +64,8 @@ fn example_rules_forbid_only_tier_one_by_day() {
             foreign_rollout: false,
             labels: Default::default(),
             monthly_saving_usd: None,
+            touched_kinds: Default::default(),
+            others: Vec::new(),
         };
         assert_eq!(
             rules.evaluate(&question).allowed,

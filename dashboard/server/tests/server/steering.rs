@@ -212,7 +212,7 @@ fn card_of_a_restore_has_each_object_with_its_state_and_no_hash() {
         "ConfigMap settings (applied)",
         "- data › mode: fast",
         "+ data › mode: safe",
-        "Service cart (may or may not be applied): Picket creates it",
+        "Service cart (may or may not be applied): Picket creates it; more traffic may reach the pods",
         "+ selector › app: cart",
         "Deployment cart (not started): a rollout replaces the pods of cart",
         "- app › env › DB: (hidden)",

@@ -5,7 +5,6 @@ use picket_core::action::{Action, Remediation};
 use picket_core::action_query::{ActionQuery, ActionReview, WantedAction};
 use picket_core::anomaly::{Anomaly, DetectorKind, Direction, Symptom};
 use picket_core::cause::Cause;
-use picket_core::change::{FieldChange, FieldPath, FieldValue};
 use picket_core::coordination::LedgerEntry;
 use picket_core::diagnosis::{Abstention, CandidateCause, Diagnosis, Verdict};
 use picket_core::evidence::{Evidence, EvidenceSource};
@@ -256,20 +255,12 @@ pub fn review(query: &ActionQuery) -> ActionReview {
         WantedAction::Restore => picket_test_kit::sample_restore(),
         _ => Remediation::RolloutRestart,
     };
-    let changes = match remediation {
-        Remediation::Scale { replicas, from } => vec![FieldChange {
-            path: FieldPath::of_keys(&["spec", "replicas"]),
-            before: FieldValue::Json(from.to_string()),
-            after: FieldValue::Json(replicas.to_string()),
-        }],
-        _ => Vec::new(),
-    };
     ActionReview {
         action: Action {
             service: query.service.clone(),
             remediation,
         },
-        changes,
+        changes: Vec::new(),
         objections: vec![
             "its pods are idle".to_owned(),
             "vault-ledger runs the Job payroll".to_owned(),
