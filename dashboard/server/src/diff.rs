@@ -65,7 +65,7 @@ pub fn describe_change(
     }
     let mut rows = with_effects(action, fields, is_ahead);
     if is_undo {
-        for row in &mut rows {
+        for row in rows.iter_mut().filter(|row| **row != rollout_row()) {
             std::mem::swap(&mut row.before, &mut row.after);
         }
     }
