@@ -29,6 +29,11 @@ writes:
   # Adds the actuator, its role and the admission policies. Without it, Picket can change nothing.
   enabled: false
 
+changer:
+  # With writes.enabled, adds the account with which Picket restores objects, and the policies that limit it. If unset, an
+  # installation gets it when it turns writes on, and an upgrade keeps it as it is. Under Argo CD, set it.
+  enabled: null
+
 quarantine:
   # With writes.enabled, lets the actuator change the labels of pods and write ClusterNetworkPolicies.
   enabled: false

@@ -155,8 +155,9 @@ spec:
   validations:
     - expression: "variables.kept[0] == variables.kept[1]"
       message: picket changes no labels, finalizers, owners, external IPs or binary data, and makes nothing immutable
+    # An object with picket.dev/created-by may be deleted (changer.yaml), so only a creation sets that.
     - expression: >-
-        [variables.annotations, variables.oldAnnotations].all(each, each.all(k, k.startsWith('picket.dev/')
+        [variables.annotations, variables.oldAnnotations].all(each, each.all(k, k.startsWith('picket.dev/') && k != 'picket.dev/created-by'
         || k in variables.annotations && k in variables.oldAnnotations && variables.annotations[k] == variables.oldAnnotations[k]))
       message: picket changes only its own annotations
 ---

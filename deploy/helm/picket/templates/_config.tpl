@@ -125,6 +125,26 @@ cluster, as Argo CD does, calls every upgrade an installation. It gets no list, 
 {{- end -}}
 {{- end }}
 
+{{/*
+Not empty if the release has the account for restores. Unless a value decides, an installation that already writes keeps
+what it has, and one that begins to write gets it. Without the cluster, the chart cannot tell, and adds no right.
+*/}}
+{{- define "picket.hasChanger" -}}
+{{- $chosen := (.Values.changer).enabled -}}
+{{- if not .Values.writes.enabled -}}
+{{- else if kindIs "bool" $chosen -}}
+  {{- if $chosen }}true{{ end -}}
+{{- else -}}
+  {{- $installed := include "picket.installedConfig" . -}}
+  {{- $policy := printf "%s-changer" (include "picket.globalName" .) -}}
+  {{- if contains "write_token_file" $installed -}}
+    {{- if lookup "admissionregistration.k8s.io/v1" "ValidatingAdmissionPolicy" "" $policy }}true{{ end -}}
+  {{- else if or $installed (and .Release.IsInstall (lookup "v1" "ConfigMap" (include "picket.namespace" .) "")) -}}
+    true
+  {{- end -}}
+{{- end -}}
+{{- end }}
+
 {{/* The files whose change restarts the pods. */}}
 {{- define "picket.configFiles" -}}
 {{- $base := include "picket.baseConfig" . | fromYaml -}}

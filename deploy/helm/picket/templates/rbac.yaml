@@ -6,6 +6,18 @@
 {{- if (.Values.quarantine).enabled }}
 {{- $optional = .Files.Get "manifests/quarantine.yaml" | splitList "\n---\n" }}
 {{- end }}
+{{- $accounts := keys $components }}
+{{- if include "picket.hasChanger" . }}
+{{- $accounts = append $accounts "changer" }}
+{{- $optional = .Files.Get "manifests/changer.yaml" | splitList "\n---\n" | concat $optional }}
+{{- if .Values.serviceAccounts.create }}
+---
+apiVersion: v1
+kind: ServiceAccount
+{{ include "picket.metadata" (list . "changer") }}
+automountServiceAccountToken: false
+{{- end }}
+{{- end }}
 {{- if .Values.rbac.create }}
 {{- $config := get (include "picket.configFiles" . | fromYaml) "picket.yaml" | fromYaml }}
 {{- $configMaps := ($config.history).config_map_namespaces | default list | uniq }}
@@ -15,8 +27,14 @@
 {{- /* `picket up` and the simulated clusters use the same file. */}}
 {{- range .Files.Get "manifests/rbac.yaml" | splitList "\n---\n" | concat $optional }}
 {{- $role := fromYaml . }}
-{{- $account := regexFind "observer|actuator" $role.metadata.name }}
-{{- if and (eq $role.kind "ClusterRole") (hasKey $components $account) }}
+{{- $account := regexFind "observer|actuator|changer" $role.metadata.name }}
+{{- $boundIn := $.Values.cluster.namespaces | default (list "") }}
+{{- if hasSuffix "-config-maps" $role.metadata.name }}
+{{- $boundIn = $configMaps }}
+{{- else if regexMatch "-(fence|trial|actuator-changer)$" $role.metadata.name }}
+{{- $boundIn = list $namespace }}
+{{- end }}
+{{- if and (eq $role.kind "ClusterRole") (has $account $accounts) $boundIn }}
 {{- $name := printf "%s-%s" $global (trimPrefix "picket-" $role.metadata.name) }}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
@@ -24,9 +42,8 @@ kind: ClusterRole
 metadata:
   name: {{ $name }}
   labels: {{- include "picket.labels" (list $ $account) | nindent 4 }}
-rules: {{- toYaml $role.rules | replace "actuator-fence" (printf "%s-actuator-fence" $full) | nindent 2 }}
-{{- $boundIn := dict "picket-actuator-config-maps" $configMaps "picket-actuator-fence" (list $namespace) }}
-{{- range get $boundIn $role.metadata.name | default $.Values.cluster.namespaces | default (list "") }}
+rules: {{- regexReplaceAll "(?m)- (actuator-fence|changer)$" (toYaml $role.rules) (printf "- %s-${1}" $full) | nindent 2 }}
+{{- range $boundIn }}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: {{ if not . }}Cluster{{ end }}RoleBinding
@@ -81,13 +98,16 @@ subjects: [{ kind: ServiceAccount, name: {{ $full }}-{{ $name }}, namespace: {{ 
 {{- end }}
 {{- if $components.actuator }}
 {{- $policies := .Files.Get "manifests/admission.yaml" }}
-{{- $policies = replace "namespace: picket, name: " (printf "namespace: %q, name: %s-" $namespace $full) $policies }}
 {{- range $optional }}
 {{- if hasPrefix "ValidatingAdmissionPolicy" (fromYaml .).kind }}
 {{- $policies = printf "%s---\n%s\n" $policies . }}
 {{- end }}
 {{- end }}
+{{- $own := list $namespace }}
+{{- if and (.Values.flows).enabled .Values.flows.createNamespace }}{{ $own = append $own (include "picket.flowsNamespace" .) }}{{ end }}
+{{- $policies = replace "['picket', 'picket-flows']" (printf "['%s']" (join "', '" $own)) $policies }}
+{{- $policies = replace "namespace: picket, name: " (printf "namespace: %q, name: %s-" $namespace $full) $policies }}
 {{- $policies = regexReplaceAll "(?m)^(  (name|policyName): )picket-" $policies (printf "${1}%s-" $global) }}
 ---
-{{ $policies | replace "system:serviceaccount:picket:actuator" (printf "system:serviceaccount:%s:%s-actuator" $namespace $full) }}
+{{ $policies | replace "system:serviceaccount:picket:" (printf "system:serviceaccount:%s:%s-" $namespace $full) }}
 {{- end }}

@@ -7,6 +7,7 @@ pub mod effects;
 pub mod isolation;
 pub mod kinds;
 pub mod masking;
+pub mod origin;
 pub mod oscillation;
 pub mod outcome;
 pub mod precondition;

@@ -212,7 +212,10 @@ impl Freeze {
     #[must_use]
     pub fn covers(&self, agent: AgentKind, action: &Action, now: Timestamp) -> bool {
         self.agent.is_none_or(|a| a == agent)
-            && self.selects(&action.service)
+            && action
+                .workloads()
+                .iter()
+                .any(|service| self.selects(service))
             && !action.is_permitted_by(|kind| self.except.contains(&kind))
             && self.when.is_active(now)
     }

@@ -204,7 +204,10 @@ impl PhaseCap {
             && self
                 .kind
                 .is_none_or(|k| k == action.kind() || action.ruled_as().contains(&k))
-            && self.selects(&action.service)
+            && action
+                .workloads()
+                .iter()
+                .any(|service| self.selects(service))
     }
 }
 

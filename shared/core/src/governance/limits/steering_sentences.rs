@@ -40,7 +40,8 @@ messages! {
     only_people_request() { current: "an agent cannot propose in a person's name" }
     not_the_agents_entry(id) { current: "{id} is no proposal of the agent, so it may not change it" }
     not_on_request(kind) {
-        current: "{kind} cannot be requested: ask for a restart, a rollback or a number of replicas",
+        current: "{kind} cannot be requested: ask for a restart, a rollback, a number of replicas \
+            or a restore",
     }
     not_a_revision(number) {
         current: "{number} is no revision: `kubectl rollout history` lists the revisions",

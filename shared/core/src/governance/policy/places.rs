@@ -59,8 +59,9 @@ impl AgentSection {
         let mut broken = self
             .limits
             .check("limits", proposal, own(started.len()), now);
+        let workloads = proposal.action.workloads();
         for (index, PlaceLimits { selector, limits }) in self.places.iter().enumerate() {
-            if selector.matches(&proposal.action.service) {
+            if workloads.iter().any(|service| selector.matches(service)) {
                 let count = started.iter().filter(|one| selector.matches(one)).count();
                 let path = format!("places.{index}.limits");
                 broken.extend(limits.check(&path, proposal, own(count), now));

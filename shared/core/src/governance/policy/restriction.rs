@@ -160,8 +160,7 @@ impl Restriction {
         let RestrictionRule::Freeze(freeze) = &self.rule else {
             return None;
         };
-        (freeze.covers(agent, action, now) && self.is_in_scope(Some(agent), &action.service))
-            .then_some(freeze)
+        (freeze.covers(agent, action, now) && self.reaches(agent, action)).then_some(freeze)
     }
 
     /// Returns the highest phase for the action, if it is a cap on it.
@@ -170,8 +169,14 @@ impl Restriction {
         let RestrictionRule::Cap(cap) = &self.rule else {
             return None;
         };
-        (cap.covers(agent, action) && self.is_in_scope(Some(agent), &action.service))
-            .then_some(cap.at_most)
+        (cap.covers(agent, action) && self.reaches(agent, action)).then_some(cap.at_most)
+    }
+
+    fn reaches(&self, agent: AgentKind, action: &Action) -> bool {
+        let workloads = action.workloads();
+        workloads
+            .iter()
+            .any(|service| self.is_in_scope(Some(agent), service))
     }
 
     /// Returns the known workloads to which it applies.
