@@ -3,6 +3,7 @@
 
 pub mod cluster_executor;
 pub mod outer_lock;
+mod sealing_key;
 pub mod stop_report;
 
 use super::rest::{AWAKE_WATCH_MS, REST_MAX, RestingClient};
@@ -24,6 +25,7 @@ use picket_core::time::Clock;
 use picket_gitops::{Previewer, RoutingExecutor, SyncStatusPoller};
 use picket_kubernetes::KubernetesExecutor;
 use picket_sqlite::SqliteAuditLog;
+use std::path::PathBuf;
 use std::time::Duration;
 
 /// Real time between two iterations of the actuator's loop. It is short, because each one already
@@ -43,6 +45,10 @@ pub fn audit_log_file_name(cluster: &str) -> String {
         "audit-{}.sqlite",
         picket_core::signal::sanitize_subject_token(cluster)
     )
+}
+
+fn journal_folder(wiring: &Wiring, cluster: &str) -> anyhow::Result<PathBuf> {
+    wiring.ensure_data_dir(&format!("actuator-{cluster}"))
 }
 
 /// The coordinator client, executor, audit log and journal that an actuator uses in production.
@@ -103,7 +109,7 @@ pub async fn run_with_wrapped_ports<
                 .join(audit_log_file_name(cluster)),
         )
         .await?,
-        journal: FileJournal::open(wiring.ensure_data_dir(&format!("actuator-{cluster}"))?)?,
+        journal: FileJournal::open(journal_folder(wiring, cluster)?)?,
     });
     let demonstration = known.simulated || known.sandbox;
     let lock = outer_lock::from_config(&wiring.config)?;
@@ -141,6 +147,7 @@ pub async fn run_with_wrapped_ports<
         ),
         () = stop_report::publish_reports(wiring, cluster, to_publish) => {}
         () = Box::pin(supply_previews(previewer, &ledger, &routing, clouds.as_ref())) => {}
+        () = Box::pin(sealing_key::keep_published(routing.kubernetes_executor())) => {}
         () = reporter.poll_credentials(&credentials) => {}
         () = super::store::copy_audit_log(wiring, cluster) => {}
     }

@@ -1,6 +1,7 @@
 //! The executors of one cluster's actuator: the cluster's API, git for namespaces that are changed
 //! by commits, and cloud APIs for services outside the cluster.
 
+use super::sealing_key;
 use crate::setup::side_files;
 use crate::setup::wiring::{Wiring, build_patient_executor};
 use picket_clouds::CloudExecutor;
@@ -42,10 +43,12 @@ impl ClusterExecutor {
     /// Returns an error if a file cannot be read, or if an executor cannot be created.
     pub fn new(wiring: &Wiring, cluster: &Cluster) -> anyhow::Result<Self> {
         let name = ClusterName::from(cluster.name.as_str());
+        let key = sealing_key::read_or_create(&super::journal_folder(wiring, &cluster.name)?)?;
         let direct = build_patient_executor(
             cluster,
             wiring.config.timing.write_timeout.ms().unsigned_abs(),
-        )?;
+        )?
+        .with_key(key.clone());
         let settings = side_files::read_gitops_settings(&wiring.config, cluster)?;
         let push_ms = settings
             .as_ref()
@@ -63,7 +66,7 @@ impl ClusterExecutor {
             .map(|settings| CloudExecutor::new(&name, &settings))
             .transpose()?;
         Ok(Self {
-            cluster: Arc::new(RoutingExecutor::new(direct, git)),
+            cluster: Arc::new(RoutingExecutor::new(direct, git.with_key(key))),
             clouds,
             write_timeout_ms: wiring.config.timing.write_timeout.ms().max(push_ms),
         })

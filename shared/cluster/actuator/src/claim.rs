@@ -203,7 +203,11 @@ impl<C: Coordinator, X: RemediationExecutor, A: AuditLog, J: Journal, L: OuterLo
             .prepare(&body.work)
             .await
             .map_err(ClaimError::from_prepare)?;
-        if !before.fits(pending.preview.as_deref()) {
+        let preview = pending.preview.as_deref();
+        // A change needs its preview on every route, even where an executor does not ask for one.
+        let is_unseen = matches!(&body.work, Work::Do { action } if action.kind() == RemediationKind::Change)
+            && preview.is_none_or(|shown| shown.digest.is_none());
+        if is_unseen || !before.fits(preview) {
             let why = "the change is no longer the one that was shown for approval";
             return Err(ClaimError::NotPossible(why.to_owned()));
         }

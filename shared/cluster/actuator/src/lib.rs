@@ -99,6 +99,8 @@ pub struct Actuator<C, X, A, J, L> {
     unfenced: BTreeMap<EntryId, LedgerEntry>,
     /// Finished claims that stay in the journal until a coordinator backup contains their result.
     retained: RetainedEntries,
+    /// The plan of each open step, for its audit records. People see only the plan's entry.
+    plans: BTreeMap<EntryId, EntryId>,
     stop_report: Option<StopReport>,
     /// The registration in which the cluster's fence was last restored.
     fence_restored_in: u64,
@@ -190,6 +192,7 @@ impl<C: Coordinator, X: RemediationExecutor, A: AuditLog, J: Journal, L: OuterLo
             unreported: Vec::new(),
             unfenced: BTreeMap::new(),
             retained: RetainedEntries::new(),
+            plans: BTreeMap::new(),
             stop_report: None,
             fence_restored_in: 0,
             gate: Arc::default(),
@@ -250,6 +253,7 @@ impl<C: Coordinator, X: RemediationExecutor, A: AuditLog, J: Journal, L: OuterLo
             true => wait_ms.max(self.idle_wait_ms),
             false => wait_ms,
         };
+        self.forget_ended_steps();
         self.follow_ledger(wait_ms).await?;
         let mut acted = Ok(());
         let mut permits: Vec<_> = std::mem::take(&mut self.permits).into_values().collect();
@@ -369,7 +373,24 @@ impl<C: Coordinator, X: RemediationExecutor, A: AuditLog, J: Journal, L: OuterLo
         entry.work.action().service.cluster == self.settings.cluster
     }
 
+    fn note_plan_of(&mut self, entry: &LedgerEntry) {
+        if let Some(plan) = &entry.step_of {
+            self.plans.insert(entry.id.clone(), plan.clone());
+        }
+    }
+
+    fn forget_ended_steps(&mut self) {
+        let mut plans = std::mem::take(&mut self.plans);
+        plans.retain(|step, _| {
+            self.permits.contains_key(step)
+                || self.unfenced.contains_key(step)
+                || self.is_tracked(step)
+        });
+        self.plans = plans;
+    }
+
     fn apply_entry(&mut self, entry: LedgerEntry, permit: Option<Permit>) {
+        self.note_plan_of(&entry);
         // Ignore a permit for an entry that is already claimed. A second claim would overwrite the
         // first one's journal entry, which is needed to determine its outcome and to recover from a
         // restore.
@@ -492,8 +513,11 @@ impl<C: Coordinator, X: RemediationExecutor, A: AuditLog, J: Journal, L: OuterLo
         at: Timestamp,
         kind: &str,
         subject: &str,
-        detail: serde_json::Value,
+        mut detail: serde_json::Value,
     ) -> PortResult<Digest> {
+        if let Some(plan) = self.plans.get(&EntryId::from(subject)) {
+            detail["step_of"] = plan.as_str().into();
+        }
         let entry = AuditEntry {
             at,
             actor: format!("actuator:{}", self.settings.cluster),

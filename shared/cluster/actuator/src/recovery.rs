@@ -35,6 +35,9 @@ impl<C: Coordinator, X: RemediationExecutor, A: AuditLog, J: Journal, L: OuterLo
             .coordinator
             .entries(ENDED_ENTRIES_READ_MAX)
             .await?;
+        for entry in &ledger {
+            self.note_plan_of(entry);
+        }
         self.sent.clear();
         self.permits.clear();
         self.unproven.clear();

@@ -7,6 +7,7 @@ mod fencing;
 mod locking;
 mod repeated_permits;
 mod retention;
+mod steps;
 mod waiting;
 
 use super::{Actuator, ActuatorPorts, ActuatorSettings, OuterLockConfig};

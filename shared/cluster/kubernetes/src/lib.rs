@@ -32,7 +32,9 @@ pub use write::executor::ObjectExecutor;
 pub use write::generation::FENCED_GENERATIONS_ANNOTATION;
 pub use write::inspection::{FenceEnforcement, PermissionReport};
 pub use write::leftovers::{Leftover, Leftovers};
-pub use write::stamp::{ACTION_ID, FENCING_TOKEN, REPLICAS_BEFORE_ZERO, STAMPED_GENERATION};
+pub use write::stamp::{
+    ACTION_ID, CREATED_BY, FENCING_TOKEN, REPLICAS_BEFORE_ZERO, STAMPED_GENERATION,
+};
 
 /// Executes actions in a real cluster.
 pub type KubernetesExecutor = ObjectExecutor<ApiObjects>;

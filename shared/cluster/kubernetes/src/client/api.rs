@@ -31,6 +31,10 @@ const REPORT_PAGE_LIMIT: usize = 25;
 /// token from blocking the reader forever.
 pub(crate) const PAGES_MAX: usize = 1000;
 
+/// The time in which the other API servers see a raised fence, and etcd ends a write whose request
+/// has timed out. Both normally take milliseconds, and an election in etcd a second.
+const SERVER_LAG: Duration = Duration::from_secs(3);
+
 /// One page of a list.
 pub(crate) struct ListPage {
     pub items: Vec<Value>,
@@ -45,7 +49,7 @@ pub(crate) type WatchEventStream =
     Pin<Box<dyn Stream<Item = Result<WatchEvent<Value>, kube::Error>> + Send>>;
 
 /// Transports requests to an API server.
-pub trait ApiTransport: Send + Sync {
+pub trait ApiTransport: Clone + Send + Sync {
     /// Sends one request once and returns the JSON of a successful response. MUST finish within the
     /// deadline of a call.
     fn send(
@@ -55,6 +59,14 @@ pub trait ApiTransport: Send + Sync {
     /// Implements [`VersionedStore::pause`] with the clock of this transport.
     fn pause(&self, _conflicts: usize) -> impl Future<Output = ()> + Send {
         std::future::ready(())
+    }
+    /// Waits on the clock of this transport.
+    fn wait(&self, _duration: Duration) -> impl Future<Output = ()> + Send {
+        std::future::ready(())
+    }
+    /// Returns the deadline of a write.
+    fn timeout(&self) -> Duration {
+        Duration::from_secs(2)
     }
 }
 
@@ -124,6 +136,14 @@ impl ApiTransport for KubeClient {
         tokio::time::sleep(BACKOFF.delay(conflicts as u32, rand::random())).await;
     }
 
+    async fn wait(&self, duration: Duration) {
+        tokio::time::sleep(duration).await;
+    }
+
+    fn timeout(&self) -> Duration {
+        self.timeout
+    }
+
     async fn send(&self, request: Request<Vec<u8>>) -> Result<Value, RequestError> {
         // An admission webhook that hangs delays each write by ten seconds, and a dry run is in no hurry.
         let is_dry_run = request
@@ -145,6 +165,8 @@ pub struct ApiObjects<W = KubeClient> {
     transport: W,
     /// If true, lists and watches of ConfigMaps return their content.
     pub(crate) reads_content: bool,
+    /// The user that the credentials impersonate.
+    acts_as: Option<String>,
 }
 
 impl ApiObjects {
@@ -153,6 +175,7 @@ impl ApiObjects {
     pub const fn new(client: kube::Client, timeout_ms: u64) -> Self {
         Self {
             reads_content: false,
+            acts_as: None,
             transport: KubeClient {
                 client,
                 timeout: Duration::from_millis(timeout_ms),
@@ -271,6 +294,7 @@ impl<W: ApiTransport> ApiObjects<W> {
         Self {
             transport,
             reads_content: false,
+            acts_as: None,
         }
     }
 
@@ -283,7 +307,11 @@ impl<W: ApiTransport> ApiObjects<W> {
         content_type: &str,
         body: Vec<u8>,
     ) -> PortResult<Value> {
-        let request = Request::builder()
+        let mut request = Request::builder();
+        if let Some(user) = &self.acts_as {
+            request = request.header("impersonate-user", user);
+        }
+        let request = request
             .method(method)
             .uri(&path)
             .header("accept", "application/json")
@@ -391,7 +419,11 @@ impl<W: ApiTransport> ApiObjects<W> {
             WriteMode::DryRun => (CallKind::Read, "&dryRun=All", "dry run on"),
             WriteMode::Commit => (CallKind::Write, "", "write to"),
         };
-        let path = format!("{path}?fieldManager={FIELD_MANAGER}{dry_run}");
+        let mut path = format!("{path}?fieldManager={FIELD_MANAGER}{dry_run}");
+        // The server would otherwise work on a creation for longer than its fence waits.
+        if self.acts_as.is_some() && method == "POST" && mode == WriteMode::Commit {
+            path += &format!("&timeout={}ms", self.transport.timeout().as_millis());
+        }
         self.call(
             format!("{verb} {}", display_name(at)),
             call,
@@ -513,6 +545,29 @@ impl<W: ApiTransport> VersionedStore for ApiObjects<W> {
         }
         self.write(at, mode, "POST", path, "application/json", &object)
             .await
+    }
+
+    async fn delete(&self, at: &ObjectRef, uid: &str, version: &str) -> PortResult<()> {
+        let path = format!("{}/{}", self.collection_of(at).await?, at.name);
+        let options = json!({"apiVersion": "v1", "kind": "DeleteOptions", "preconditions": {"uid": uid, "resourceVersion": version}});
+        let what = format!("deletion of {}", display_name(at));
+        let body = options.to_string().into_bytes();
+        let (call, json) = (CallKind::Write, "application/json");
+        let sent = self.call(what, call, "DELETE", path, json, body);
+        sent.await.map(drop)
+    }
+
+    fn acting_as(&self, account: &ObjectRef) -> Option<Self> {
+        let (namespace, name) = (&account.namespace, &account.name);
+        Some(Self {
+            acts_as: Some(format!("system:serviceaccount:{namespace}:{name}")),
+            ..self.clone()
+        })
+    }
+
+    async fn outlast_creations(&self) {
+        let longest = self.transport.timeout() + SERVER_LAG;
+        self.transport.wait(longest).await;
     }
 
     async fn serves(&self, kind: Kind) -> PortResult<bool> {

@@ -1,6 +1,6 @@
 //! Converts errors of the API server into port errors.
 
-use picket_core::ports::PortError;
+use picket_core::ports::{PortError, RefusalReason};
 use picket_core::redact::Redacted;
 
 /// Whether a call can change something.
@@ -107,6 +107,34 @@ fn is_from_authorizer(message: &str) -> bool {
         && after_user().is_some_and(|rest| rest.contains("\" cannot "))
 }
 
+/// Cuts the answer to a write down to who refused it, or for which field. Validations and webhooks
+/// quote the object, and no pattern recognises every hidden value.
+pub(crate) fn without_values(mut error: PortError) -> PortError {
+    if let PortError::Unavailable { why, .. }
+    | PortError::Refused {
+        why,
+        reason: RefusalReason::Rejected,
+        ..
+    } = &mut error
+    {
+        let head = why.split(": ").next().unwrap_or_default();
+        let parts = if head.starts_with("admission webhook") {
+            1
+        } else if head.ends_with("\" is invalid")
+            || head.ends_with("\" is forbidden")
+            || head == "Internal error occurred"
+        {
+            2
+        } else {
+            0
+        };
+        let mut kept: Vec<_> = why.split(": ").take(parts).collect();
+        kept.push("(the details are left out, because they may quote a hidden value)");
+        *why = kept.join(": ");
+    }
+    error
+}
+
 /// Returns false only if there was no connection, because then the request had no effect.
 fn was_sent(error: &kube::Error) -> bool {
     match error {
@@ -150,6 +178,22 @@ mod tests {
             port_error("x", CallKind::Write, error.into()),
             PortError::refused("x", format!("{reason} {{<redacted>}}"))
         );
+    }
+
+    #[test]
+    fn answer_to_a_step_names_only_who_refused_it() {
+        for kept in [
+            r#"admission webhook "policy.shop" denied the request: "#,
+            r#"Deployment.apps "cart" is invalid: spec.template.spec.containers[0].args: "#,
+            r#"services "cart" is forbidden: exceeded quota: "#,
+            "",
+        ] {
+            for code in [400, 500] {
+                let error = status_error("x", CallKind::Read, code, &format!("{kept}hunter: no"));
+                let text = without_values(error).to_string();
+                assert!(text.contains(kept) && !text.contains("hunter"), "{text}");
+            }
+        }
     }
 
     #[test]

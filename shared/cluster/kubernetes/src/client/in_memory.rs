@@ -2,6 +2,7 @@
 //! refusal of lower fencing tokens.
 
 use super::objects::{Kind, VersionedStore, WriteMode};
+use crate::write::changer::creation_fence_annotation;
 use crate::write::fences::{ClusterFence, default_fence_ref};
 use crate::write::{generation, stamp};
 use picket_core::outcome::ObjectRef;
@@ -14,6 +15,8 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 #[derive(Clone, Debug, Default)]
 pub struct InMemoryObjects {
     state: Arc<Mutex<StoreState>>,
+    /// True if this is the account for general changes.
+    is_changer: bool,
 }
 
 #[derive(Debug, Default)]
@@ -31,7 +34,7 @@ impl InMemoryObjects {
         let at = object_ref_of(&object);
         let mut state = self.lock();
         let old = state.objects.get(&at).cloned();
-        set_server_fields(&mut object, old.as_ref());
+        set_server_fields(&mut object, old.as_ref(), state.version);
         state.store(&at, object)
     }
 
@@ -85,7 +88,7 @@ fn object_ref_of(object: &Value) -> ObjectRef {
 
 /// Sets the fields that the server manages: the uid, and the generation, which counts changes of a
 /// spec, and for a Deployment also of its annotations.
-fn set_server_fields(object: &mut Value, old: Option<&Value>) {
+fn set_server_fields(object: &mut Value, old: Option<&Value>, version: u64) {
     let at = object_ref_of(object);
     let counts = generation::increments_on_spec_change(&at);
     match old {
@@ -100,7 +103,7 @@ fn set_server_fields(object: &mut Value, old: Option<&Value>) {
             }
         }
         None => {
-            object["metadata"]["uid"] = json!(format!("uid-{}-{}", at.namespace, at.name));
+            object["metadata"]["uid"] = json!(format!("uid-{}-{version}", at.name));
             if counts {
                 object["metadata"]["generation"] = json!(1);
             }
@@ -167,6 +170,9 @@ impl VersionedStore for InMemoryObjects {
     }
 
     async fn patch(&self, at: &ObjectRef, patch: &Value, mode: WriteMode) -> PortResult<Value> {
+        if self.is_changer && at.kind == Kind::ServiceAccount.as_str() {
+            return Err(refusal_error(at, "a general change writes no such kind"));
+        }
         let mut state = self.lock();
         let old = state
             .objects
@@ -184,7 +190,7 @@ impl VersionedStore for InMemoryObjects {
         let mut new = old.clone();
         json_patch::merge(&mut new, patch);
         check_fence(at, state.fence(), Some(&old), &new)?;
-        set_server_fields(&mut new, Some(&old));
+        set_server_fields(&mut new, Some(&old), state.version);
         Ok(if mode == WriteMode::Commit {
             state.store(at, new)
         } else {
@@ -211,6 +217,15 @@ impl VersionedStore for InMemoryObjects {
 
     async fn create(&self, at: &ObjectRef, object: &Value, mode: WriteMode) -> PortResult<Value> {
         let mut state = self.lock();
+        let fence = state.objects.get(&default_fence_ref());
+        let key = creation_fence_annotation(&at.namespace);
+        let lowest = fence.and_then(|fence| stamp::token_in(fence, &key));
+        if self.is_changer && stamp::fencing_token(object) < lowest {
+            return Err(refusal_error(
+                at,
+                "the fencing token is too low for a creation",
+            ));
+        }
         if state.objects.contains_key(at) {
             return Err(PortError::Conflict {
                 what: display_name(at),
@@ -218,11 +233,30 @@ impl VersionedStore for InMemoryObjects {
         }
         let mut new = object.clone();
         check_fence(at, state.fence(), None, &new)?;
-        set_server_fields(&mut new, None);
+        set_server_fields(&mut new, None, state.version);
         Ok(if mode == WriteMode::Commit {
             state.store(at, new)
         } else {
             new
+        })
+    }
+
+    async fn delete(&self, at: &ObjectRef, uid: &str, version: &str) -> PortResult<()> {
+        let (mut state, what) = (self.lock(), display_name(at));
+        let Some(metadata) = state.objects.get(at).map(|object| &object["metadata"]) else {
+            return Err(PortError::NotFound { what });
+        };
+        if metadata["uid"] != uid || metadata["resourceVersion"] != version {
+            return Err(PortError::Conflict { what });
+        }
+        state.objects.remove(at);
+        Ok(())
+    }
+
+    fn acting_as(&self, _account: &ObjectRef) -> Option<Self> {
+        Some(Self {
+            is_changer: true,
+            ..self.clone()
         })
     }
 
@@ -248,6 +282,9 @@ mod tests {
         }
         fn put_external(&self, object: Value) {
             self.put(object);
+        }
+        fn delete_external(&self, at: &ObjectRef) {
+            self.lock().objects.remove(at);
         }
         fn read(&self, at: &ObjectRef) -> Option<Value> {
             InMemoryObjects::read(self, at)

@@ -54,6 +54,26 @@ pub trait VersionedStore: Send + Sync {
         object: &Value,
         mode: WriteMode,
     ) -> impl Future<Output = PortResult<Value>> + Send;
+    /// Deletes an object. Returns `Conflict` unless it has this UID and resource version.
+    /// Implementations MUST NOT retry it.
+    fn delete(
+        &self,
+        at: &ObjectRef,
+        uid: &str,
+        version: &str,
+    ) -> impl Future<Output = PortResult<()>> + Send;
+    /// Returns the store as this ServiceAccount uses it; `None` if it knows no accounts.
+    fn acting_as(&self, _account: &ObjectRef) -> Option<Self>
+    where
+        Self: Sized,
+    {
+        None
+    }
+    /// Waits until a fence that was just raised is in force everywhere, and every creation that was
+    /// admitted before has been stored or dropped.
+    fn outlast_creations(&self) -> impl Future<Output = ()> + Send {
+        std::future::ready(())
+    }
     /// Returns the objects of Argo CD and Flux that the credentials may list.
     fn delivery_objects(&self) -> impl Future<Output = PortResult<Vec<Value>>> + Send {
         std::future::ready(Ok(Vec::new()))

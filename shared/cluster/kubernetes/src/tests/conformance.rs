@@ -1,6 +1,7 @@
 //! Tests that every object store must pass with the executor: the one in memory and an API server.
 
 mod certificates;
+pub(crate) mod changes;
 mod conditions;
 mod containment;
 mod fences;
@@ -42,6 +43,7 @@ pub(crate) trait TestCluster {
     fn objects(&self) -> Self::Objects;
     /// Creates or replaces an object without regard to the fence.
     fn put_external(&self, object: Value);
+    fn delete_external(&self, at: &ObjectRef);
     /// Returns the current object.
     fn read(&self, at: &ObjectRef) -> Option<Value>;
     /// Returns the number of changes of the object's spec so far.
@@ -138,6 +140,7 @@ pub(crate) async fn run_suite<
     certificates::run_suite(&make).await;
     status_updates::run_suite(&make).await;
     reverts::run_suite(&make).await;
+    Box::pin(changes::run_suite(&make)).await;
     conditions::refuses_failed_preconditions(&make).await;
     conditions::respects_limit_ranges_and_quotas(&make).await;
     conditions::refuses_externally_managed_fields(&make).await;
@@ -265,7 +268,7 @@ fn seed_cluster<W: TestCluster>(world: W) -> W {
 }
 
 fn executor<W: TestCluster>(world: &W) -> ObjectExecutor<W::Objects> {
-    ObjectExecutor::new(world.objects())
+    ObjectExecutor::new(world.objects()).with_key(changes::key())
 }
 
 /// Returns the reason for a refusal, or `None` if the action is possible.

@@ -165,6 +165,11 @@ impl SimulatedServer {
     }
 }
 
+fn key_of(at: &ObjectRef) -> ObjectKey {
+    let api_version = Kind::from_name(&at.kind).unwrap().api_version();
+    ObjectKey::new(&api_version, &at.kind, &at.namespace, &at.name)
+}
+
 impl TestCluster for SimulatedServer {
     type Objects = ApiObjects;
 
@@ -188,9 +193,13 @@ impl TestCluster for SimulatedServer {
         }
     }
 
+    fn delete_external(&self, at: &ObjectRef) {
+        let store = &mut self.cluster.lock().unwrap().store;
+        store.delete(&key_of(at), None).unwrap();
+    }
+
     fn read(&self, at: &ObjectRef) -> Option<Value> {
-        let api_version = Kind::from_name(&at.kind).unwrap().api_version();
-        let key = ObjectKey::new(&api_version, &at.kind, &at.namespace, &at.name);
+        let key = key_of(at);
         self.cluster
             .lock()
             .unwrap()

@@ -1,7 +1,9 @@
 //! Executes actions on Kubernetes objects: prepares a write, sends it once, and determines whether
 //! it landed (docs/internals/protocol.md: Write, Proof, Undo).
 
+mod change;
 mod inspector;
+mod proof;
 mod receipts;
 mod restart;
 
@@ -11,6 +13,7 @@ use super::plan::{self, PlanInput};
 use super::{
     certificate, fences, generation, history, ownership, preconditions, quarantine, rollback, stamp,
 };
+use crate::client::error::without_values;
 use crate::client::objects::{Kind, VersionedStore, WriteMode};
 use crate::read::{revisions, stateful};
 use picket_core::action::{Action, Remediation};
@@ -22,8 +25,10 @@ use picket_core::ports::{
 };
 use picket_core::proposal::Work;
 use picket_core::scope::FencingToken;
+use picket_core::steps::Operation;
 use picket_core::time::Timestamp;
 use picket_core::workload::unsupported_reason;
+use picket_sealing::ActuatorKey;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
@@ -33,6 +38,8 @@ const DRY_RUN_ENTRY_ID: &str = "dry-run-of-an-act-with-an-identifier-as-long-as-
 
 /// The maximum number of attempts if the object changes between the read and the dry run.
 const PREPARE_ATTEMPTS_MAX: usize = 8;
+
+const DELETES_VOLUMES: &str = "scaling down would delete volumes (`whenScaled: Delete`)";
 
 /// Executes actions on any object store.
 #[derive(Clone, Debug)]
@@ -44,6 +51,8 @@ pub struct ObjectExecutor<O> {
     pub(crate) fence: ObjectRef,
     /// The fences that this process has written to targets.
     pub(crate) fenced: Arc<Mutex<BTreeMap<ObjectRef, FencingToken>>>,
+    /// Opens and seals the hidden values of general changes, which are refused without it.
+    pub(crate) key: Option<Arc<ActuatorKey>>,
 }
 
 impl<O: VersionedStore> ObjectExecutor<O> {
@@ -55,7 +64,15 @@ impl<O: VersionedStore> ObjectExecutor<O> {
             allowed_namespaces: Vec::new(),
             fence: fences::default_fence_ref(),
             fenced: Arc::default(),
+            key: None,
         }
+    }
+
+    /// Lets the executor carry out general changes, if the cluster allows them.
+    #[must_use]
+    pub fn with_key(mut self, key: ActuatorKey) -> Self {
+        self.key = Some(Arc::new(key));
+        self
     }
 
     /// Keeps the cluster's fence in this ServiceAccount, which the admission policy must name.
@@ -154,31 +171,67 @@ impl<O: VersionedStore> ObjectExecutor<O> {
         fields: &FieldsByPointer,
         mode: WriteMode,
     ) -> PortResult<Value> {
-        let malformed = |why: String| refusal_error(at, &why);
-        match &reading.target {
-            Some(target) => {
-                let mut patch =
-                    merge_patch(target, &with_fields(target, fields).map_err(malformed)?);
-                patch["metadata"]["resourceVersion"] =
-                    target["metadata"]["resourceVersion"].clone();
-                // A fence may have given the target this same token. The merge patch would then
-                // omit it, but the write must contain it.
-                if let Some(token) = fields.get(&stamp::annotation_pointer(stamp::FENCING_TOKEN)) {
-                    patch["metadata"]["annotations"][stamp::FENCING_TOKEN] = token.clone();
-                }
-                self.objects.patch(at, &patch, mode).await
-            }
-            None => {
-                self.objects
-                    .create(
-                        at,
-                        &with_fields(&empty_object(at), fields).map_err(malformed)?,
-                        mode,
-                    )
-                    .await
-            }
+        let (target, empty) = (reading.target.as_ref(), empty_object(at));
+        let wanted = with_fields(target.unwrap_or(&empty), fields);
+        let wanted = wanted.map_err(|why| refusal_error(at, &why))?;
+        write_over(&self.objects, at, target, &wanted, mode).await
+    }
+
+    /// Does what follows a write that has landed, and cannot fail it. Returns the current object.
+    async fn finish_write(
+        &self,
+        claimed: &ClaimedAction,
+        at: &ObjectRef,
+        written: Value,
+        now: Timestamp,
+    ) -> Value {
+        let written = ownership::release_field_ownership(&self.objects, at, written).await;
+        self.record_write(claimed, &written, now).await;
+        written
+    }
+
+    async fn record_write(&self, claimed: &ClaimedAction, written: &Value, now: Timestamp) {
+        let (work, entry, token) = (claimed.work(), claimed.entry(), claimed.token());
+        history::create_event(&self.objects, work, entry, token, written, now).await;
+        if let Err(error) = self.vouch_for(token).await {
+            tracing::warn!(%error, "cannot record the write's fencing token in the cluster's fence");
         }
     }
+
+    /// Reads the target again after a conflict. Returns `None` if more than its status has changed.
+    async fn read_if_unchanged(
+        &self,
+        at: &ObjectRef,
+        target: Option<&Value>,
+        conflicts: usize,
+    ) -> PortResult<Option<Value>> {
+        let Some(target) = target else {
+            return Ok(None);
+        };
+        self.objects.pause(conflicts).await;
+        let current = plan::strip_unneeded(self.objects.get(at).await?);
+        Ok(plan::differs_only_in_status(at, target, &current).then_some(current))
+    }
+}
+
+/// Turns `target` into `wanted` if it still has its version, or creates the object if there is none.
+async fn write_over<O: VersionedStore>(
+    objects: &O,
+    at: &ObjectRef,
+    target: Option<&Value>,
+    wanted: &Value,
+    mode: WriteMode,
+) -> PortResult<Value> {
+    let Some(target) = target else {
+        return objects.create(at, wanted, mode).await;
+    };
+    let mut patch = merge_patch(target, wanted);
+    patch["metadata"]["resourceVersion"] = target["metadata"]["resourceVersion"].clone();
+    // A fence may have given the target this same token. The merge patch would then omit it, but
+    // the write must contain it.
+    patch["metadata"]["annotations"][stamp::FENCING_TOKEN] =
+        json!(stamp::annotation_value(wanted, stamp::FENCING_TOKEN));
+    objects.patch(at, &patch, mode).await
 }
 
 impl<O: VersionedStore> ObjectExecutor<O> {
@@ -207,10 +260,7 @@ impl<O: VersionedStore> ObjectExecutor<O> {
             let planned = with_fields(target, &fields).map_err(refuse)?;
             // Unlike the preconditions, the check for deleted volumes also applies to an undo.
             if stateful::deletes_volumes(target, &planned) {
-                return Err(refusal_error(
-                    &at,
-                    "scaling down would delete volumes (`whenScaled: Delete`)",
-                ));
+                return Err(refusal_error(&at, DELETES_VOLUMES));
             }
             if matches!(work, Work::Do { .. })
                 && let Some(why) =
@@ -224,6 +274,9 @@ impl<O: VersionedStore> ObjectExecutor<O> {
 
     /// Reads the target and tries the write as a dry run.
     async fn dry_run(&self, work: &Work) -> PortResult<TargetSnapshot> {
+        if let Some(step) = self.step_work(work)? {
+            return Box::pin(step.dry_run()).await;
+        }
         let (at, mut reading, fields) = self.read_and_plan(work).await?;
         let verb = if reading.target.is_some() {
             "patch"
@@ -345,7 +398,6 @@ impl<O: VersionedStore> RemediationExecutor for ObjectExecutor<O> {
             return Ok(receipt);
         }
         let (work, at) = (claimed.work(), &before.object);
-        let reading = decode_prepared_state(work, before)?;
         // The API server would refuse this write too (I3). This check saves the request.
         if before
             .token
@@ -353,6 +405,10 @@ impl<O: VersionedStore> RemediationExecutor for ObjectExecutor<O> {
         {
             return Err(refusal_error(at, "it has accepted a higher fencing token"));
         }
+        if let Some(step) = self.step_work(work)? {
+            return Box::pin(step.execute(claimed, before, now)).await;
+        }
+        let reading = decode_prepared_state(work, before)?;
         let mut fields = plan::fields_to_write(work, &reading, claimed.entry(), now)
             .map_err(|why| refusal_error(at, &why))?;
         let planned: Vec<String> = fields.keys().cloned().collect();
@@ -373,19 +429,7 @@ impl<O: VersionedStore> RemediationExecutor for ObjectExecutor<O> {
         }
         self.restart(claimed, now).await?;
         let after = values_at(&written, &planned);
-        let written = ownership::release_field_ownership(&self.objects, at, written).await;
-        history::create_event(
-            &self.objects,
-            work,
-            claimed.entry(),
-            claimed.token(),
-            &written,
-            now,
-        )
-        .await;
-        if let Err(error) = self.vouch_for(claimed.token()).await {
-            tracing::warn!(%error, "cannot record the write's fencing token in the cluster's fence");
-        }
+        let written = self.finish_write(claimed, at, written, now).await;
         Ok(build_receipt(
             before,
             &reading,
@@ -402,16 +446,15 @@ impl<O: VersionedStore> RemediationExecutor for ObjectExecutor<O> {
         before: &TargetSnapshot,
         conflicts: usize,
     ) -> PortResult<Option<TargetSnapshot>> {
+        if let Some(step) = self.step_work(work)? {
+            return step.refresh(before, conflicts).await;
+        }
         let at = &before.object;
         let mut reading = decode_prepared_state(work, before)?;
-        let Some(target) = reading.target.take() else {
+        let read = self.read_if_unchanged(at, reading.target.as_ref(), conflicts);
+        let Some(current) = read.await? else {
             return Ok(None);
         };
-        self.objects.pause(conflicts).await;
-        let current = plan::strip_unneeded(self.objects.get(at).await?);
-        if !plan::differs_only_in_status(at, &target, &current) {
-            return Ok(None);
-        }
         let mut refreshed = before.clone();
         refreshed.resource_version = resource_version(Some(&current));
         reading.target = Some(current);
@@ -434,6 +477,9 @@ impl<O: VersionedStore> RemediationExecutor for ObjectExecutor<O> {
         if let Some(receipt) = receipt_if_deleted(before, entry, now) {
             return Ok(ActionEffectStatus::Effect(receipt));
         }
+        if let Some(step) = self.step_work(work)? {
+            return Box::pin(step.prove(entry, token, before, now)).await;
+        }
         let at = &before.object;
         let reading = decode_prepared_state(work, before)?;
         if at.kind == Kind::Secret.as_str() {
@@ -444,79 +490,26 @@ impl<O: VersionedStore> RemediationExecutor for ObjectExecutor<O> {
                 display_name(at)
             )));
         }
-        let created = before.resource_version.is_empty();
-        let mut read = reading.target.clone();
-        for attempt in 0..fences::FENCE_ATTEMPTS_MAX {
-            let current = match self.objects.get(at).await {
-                Ok(current) => Some(current),
-                Err(PortError::NotFound { .. }) => None,
-                Err(error) => return Err(error),
-            };
-            let mut once_fenced = ActionEffectStatus::Absence;
-            if let Some(current) = current
-                .as_ref()
-                .filter(|current| stamp::is_stamped_by(current, entry))
-            {
-                if let Some(proof) = self.prove_missing_restart(work, entry, token).await? {
-                    return Ok(proof);
-                }
-                let earlier = reading.target.as_ref().unwrap_or(&Value::Null);
-                if !certificate::is_certificate(at)
-                    || certificate::has_issuance_started(earlier, current)
-                {
-                    return effect_proof(entry, work, before, &reading, current, now);
-                }
-                // The Certificate has this action's id, but the status write that starts the
-                // renewal may still be in flight.
-                once_fenced = ActionEffectStatus::Neither(format!(
-                    "{} was annotated with the action's id, but no renewal has started",
-                    display_name(at)
-                ));
-                read = Some(current.clone());
-            } else if let Some(current) = &current {
-                // The first attempt fences the version that was read before the claim. If the
-                // object has a newer version, the write can no longer land. If only its status or
-                // fence has changed, the write has not landed earlier either, and the executor
-                // fences the current version.
-                if attempt > 0 {
-                    if created
-                        && quarantine::is_lifted(&current["spec"])
-                        && stamp::annotation_value(current, stamp::ACTION_ID).is_none()
-                    {
-                        return Ok(ActionEffectStatus::Absence); // An earlier proof has taken the name.
-                    }
-                    if !reading
-                        .target
-                        .as_ref()
-                        .is_some_and(|target| plan::unchanged_since(at, target, current))
-                    {
-                        return Ok(ActionEffectStatus::Neither(format!(
-                            "{} {}/{} has since been changed by another client",
-                            at.kind, at.namespace, at.name
-                        )));
-                    }
-                    read = Some(current.clone());
-                }
-            } else if !created {
-                return Ok(ActionEffectStatus::Neither(format!(
-                    "{} {}/{} no longer exists",
-                    at.kind, at.namespace, at.name
-                )));
-            }
-            match self
-                .raise_fence_at_version(at, read.as_ref(), stamp::fence_above(token))
-                .await
-            {
-                Ok(()) => return Ok(once_fenced),
-                Err(PortError::Conflict { .. }) => self.objects.pause(attempt + 1).await,
-                Err(error) => return Err(error),
-            }
-        }
-        Err(fences::contention_error(at))
+        let effect = |current: &Value| effect_proof(entry, work, before, &reading, current, now);
+        self.prove_write(entry, token, work, before, &reading, effect)
+            .await
     }
 
     async fn fence(&self, work: &Work, token: FencingToken) -> PortResult<()> {
-        self.fence_target(work.action(), token).await
+        let action = work.action();
+        match (work, action.remediation.steps()) {
+            // Only a commit writes several steps under one claim.
+            (_, [_, _, ..]) => Ok(()),
+            (Work::Do { .. }, [step]) if step.operation == Operation::Create => {
+                let at = plan::target_object(action);
+                self.fence_creations(&at, token).await
+            }
+            (_, [_]) => self
+                .fence_target(action, token)
+                .await
+                .map_err(without_values),
+            (_, []) => self.fence_target(action, token).await,
+        }
     }
 
     async fn fence_all(&self, token: FencingToken) -> PortResult<Vec<String>> {

@@ -87,24 +87,51 @@ impl<O: VersionedStore> ObjectExecutor<O> {
                 stamp::FENCING_TOKEN: fence.floor.to_string(),
                 stamp::HIGHEST_TOKEN: fence.highest.to_string(),
             });
-            let written = if current.is_some() {
-                let version = resource_version(current.as_ref());
-                let patch =
-                    json!({"metadata": {"resourceVersion": version, "annotations": annotations}});
-                objects.patch(at, &patch, WriteMode::Commit).await
-            } else {
-                let mut new = empty_object(at);
-                new["metadata"]["annotations"] = annotations;
-                new["metadata"]["labels"] = json!({"app.kubernetes.io/part-of": "picket"});
-                new["automountServiceAccountToken"] = json!(false);
-                objects.create(at, &new, WriteMode::Commit).await
-            };
-            match written {
+            match self.write_fence(current.as_ref(), annotations).await {
                 Err(PortError::Conflict { .. }) => objects.pause(attempt).await,
                 written => return written.map(|_| fence),
             }
         }
         Err(contention_error(at))
+    }
+
+    /// Sets another annotation of the cluster's fence to what `next` makes of its value.
+    pub(super) async fn annotate_fence(
+        &self,
+        key: &str,
+        next: impl Fn(Option<&str>) -> Option<String> + Send + Sync,
+    ) -> PortResult<()> {
+        for attempt in 1..=FENCE_ATTEMPTS_MAX {
+            let current = get_optional(self.objects(), &self.fence).await?;
+            let current = current.as_ref();
+            let old = current.and_then(|fence| stamp::annotation_value(fence, key));
+            let new = next(old);
+            if new.as_deref() == old {
+                return Ok(());
+            }
+            let floor = ClusterFence::of(current).floor.to_string();
+            let annotations = json!({stamp::FENCING_TOKEN: floor, key: new});
+            match self.write_fence(current, annotations).await {
+                Err(PortError::Conflict { .. }) => self.objects().pause(attempt).await,
+                written => return written.map(drop),
+            }
+        }
+        Err(contention_error(&self.fence))
+    }
+
+    async fn write_fence(&self, current: Option<&Value>, annotations: Value) -> PortResult<Value> {
+        let (objects, at) = (self.objects(), &self.fence);
+        if current.is_some() {
+            let version = resource_version(current);
+            let patch =
+                json!({"metadata": {"resourceVersion": version, "annotations": annotations}});
+            return objects.patch(at, &patch, WriteMode::Commit).await;
+        }
+        let mut new = empty_object(at);
+        new["metadata"]["annotations"] = annotations;
+        new["metadata"]["labels"] = json!({"app.kubernetes.io/part-of": "picket"});
+        new["automountServiceAccountToken"] = json!(false);
+        objects.create(at, &new, WriteMode::Commit).await
     }
 
     /// Makes the server honour `token` where it finds it on a target.
@@ -165,7 +192,9 @@ impl<O: VersionedStore> ObjectExecutor<O> {
             self.fence_object(&restarted, token, false).await?;
         }
         let needs_optional_role =
-            at.kind == Kind::Pod.as_str() || at.namespace.is_empty() || revert.is_some();
+            matches!(Kind::from_name(&at.kind), Some(Kind::Pod | Kind::ConfigMap))
+                || at.namespace.is_empty()
+                || revert.is_some();
         let creates = quarantine::writes_policy(action);
         if at.namespace.is_empty() && !objects.serves(Kind::ClusterNetworkPolicy).await? {
             return Ok(());
@@ -207,8 +236,7 @@ impl<O: VersionedStore> ObjectExecutor<O> {
         token: FencingToken,
         creates: bool,
     ) -> PortResult<()> {
-        let written = || self.fenced.lock().unwrap_or_else(PoisonError::into_inner);
-        if written().get(at).is_some_and(|own| *own >= token) {
+        if self.has_fenced(at, token) {
             return Ok(());
         }
         for attempt in 1..=FENCE_ATTEMPTS_MAX {
@@ -221,11 +249,7 @@ impl<O: VersionedStore> ObjectExecutor<O> {
                 .await
             {
                 Ok(()) => {
-                    let mut written = written();
-                    if written.len() >= REMEMBERED_FENCES_MAX {
-                        written.clear();
-                    }
-                    written.insert(at.clone(), token);
+                    self.remember_fence(at, token);
                     return Ok(());
                 }
                 Err(PortError::NotFound { .. }) => {}
@@ -234,6 +258,19 @@ impl<O: VersionedStore> ObjectExecutor<O> {
             }
         }
         Err(contention_error(at))
+    }
+
+    pub(super) fn has_fenced(&self, at: &ObjectRef, token: FencingToken) -> bool {
+        let written = self.fenced.lock().unwrap_or_else(PoisonError::into_inner);
+        written.get(at).is_some_and(|own| *own >= token)
+    }
+
+    pub(super) fn remember_fence(&self, at: &ObjectRef, token: FencingToken) {
+        let mut written = self.fenced.lock().unwrap_or_else(PoisonError::into_inner);
+        if written.len() >= REMEMBERED_FENCES_MAX {
+            written.clear();
+        }
+        written.insert(at.clone(), token);
     }
 
     /// Raises the cluster's fence, and checks that the server enforces it. Credentials that may
@@ -400,6 +437,9 @@ mod tests {
         ) -> PortResult<Value> {
             self.authorize(at)?;
             self.objects.create(at, object, mode).await
+        }
+        async fn delete(&self, at: &ObjectRef, uid: &str, version: &str) -> PortResult<()> {
+            self.objects.delete(at, uid, version).await
         }
         async fn serves(&self, kind: Kind) -> PortResult<bool> {
             self.objects.serves(kind).await

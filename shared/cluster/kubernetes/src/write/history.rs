@@ -28,7 +28,9 @@ fn describe_action(work: &Work, entry: &EntryId) -> String {
 /// Returns `None` if it creates no revision, because the controller would assign the text to the
 /// current one.
 pub(crate) fn change_cause(work: &Work, entry: &EntryId) -> Option<String> {
-    let makes_revision = work.action().kind().replaces_pods();
+    // The restart after a revert is a write of its own.
+    let action = work.action();
+    let makes_revision = action.replaces_pods() && action.remediation.revert().is_none();
     makes_revision.then(|| describe_action(work, entry))
 }
 

@@ -33,10 +33,11 @@ const KINDS: [Kind; 16] = [
     Kind::ReplicaSet,
     Kind::ControllerRevision,
 ];
-const ANNOTATIONS: [&str; 8] = [
+const ANNOTATIONS: [&str; 9] = [
     REMOVED_LABELS_ANNOTATION,
     WORKLOAD_ANNOTATION,
     stamp::ACTION_ID,
+    stamp::CREATED_BY,
     stamp::FENCING_TOKEN,
     stamp::STAMPED_GENERATION,
     stamp::REPLICAS_BEFORE_ZERO,

@@ -1,6 +1,7 @@
 //! Changes a cluster: plans each write, checks it, and sends it once.
 
 pub(crate) mod certificate;
+pub(crate) mod changer;
 pub(crate) mod excerpt;
 pub(crate) mod executor;
 pub(crate) mod fences;
@@ -15,3 +16,4 @@ pub(crate) mod preconditions;
 pub(crate) mod quarantine;
 pub(crate) mod rollback;
 pub(crate) mod stamp;
+pub(crate) mod step;

@@ -79,39 +79,10 @@ impl PlanInput {
     }
 }
 
-/// Returns the object that an action names. A renewal names a Secret and writes the Certificate of
-/// that Secret; every other action writes the object itself.
+/// Returns the only one of [`Action::objects`] that a claim can have here. A renewal names a Secret
+/// and writes the Certificate of that Secret; every other action writes the object itself.
 pub(crate) fn target_object(action: &Action) -> ObjectRef {
-    let service = &action.service;
-    match &action.remediation {
-        Remediation::ExpandVolume { claim, .. } => {
-            Kind::PersistentVolumeClaim.object_ref(&service.namespace, claim)
-        }
-        Remediation::RenewCertificate { secret } => {
-            Kind::Secret.object_ref(&service.namespace, secret)
-        }
-        Remediation::Quarantine => Kind::NetworkPolicy
-            .object_ref(&service.namespace, &quarantine::policy_name(&service.name)),
-        Remediation::DenyTraffic { cluster_wide } => {
-            super::quarantine::policy_ref(service, *cluster_wide)
-        }
-        Remediation::QuarantinePod { pod } => Kind::Pod.object_ref(&service.namespace, pod),
-        Remediation::SetReplicaBounds { autoscaler, .. } => {
-            Kind::HorizontalPodAutoscaler.object_ref(&service.namespace, autoscaler)
-        }
-        Remediation::RevertChange { revert } => ObjectRef {
-            kind: revert.object.kind.clone(),
-            namespace: service.namespace.clone(),
-            name: revert.object.name.clone(),
-        },
-        Remediation::RolloutRestart
-        | Remediation::Rollback { .. }
-        | Remediation::Scale { .. }
-        | Remediation::SetMemoryLimit { .. }
-        | Remediation::SetResources { .. }
-        | Remediation::Harden { .. }
-        | Remediation::SetRequests { .. } => workload::ref_for_service(service),
-    }
+    action.objects().into_iter().next().unwrap_or_default()
 }
 
 /// Removes fields that no action depends on.

@@ -22,10 +22,16 @@ pub(crate) async fn find_violation<O: VersionedStore>(
     target: &Value,
     planned: &Value,
 ) -> PortResult<Option<String>> {
-    for precondition in action.kind().preconditions() {
+    let resized = resized_containers(action, target, planned);
+    let mut preconditions = action.preconditions();
+    // Only the whole objects show reliably whose resources a step sets.
+    if !action.remediation.steps().is_empty() && !resized.is_empty() {
+        preconditions.push(Precondition::ResourcesNotAutoscaled);
+    }
+    for precondition in preconditions {
         let why = match precondition {
-            Precondition::NotPaused => strategy::paused_rollout_reason(target)
-                .filter(|hold| hold.blocks(action.kind()))
+            Precondition::NotPaused => strategy::paused_rollout_reason(planned)
+                .filter(|hold| hold.blocks(action))
                 .map(|hold| hold.to_string()),
             Precondition::NoBlockingPod => blocking_pod(objects, action, target).await?,
             Precondition::NoForeignRollout => rollout::is_in_progress_by_other_client(target)
@@ -36,6 +42,7 @@ pub(crate) async fn find_violation<O: VersionedStore>(
                     Remediation::Scale { replicas, from } if replicas < from => {
                         "minimum would have to be lowered"
                     }
+                    Remediation::Change { .. } => "bounds would have to be changed",
                     _ => "maximum would have to be raised",
                 };
                 by.map(|name| format!("{name} sets its replicas; its {bound}"))
@@ -47,7 +54,7 @@ pub(crate) async fn find_violation<O: VersionedStore>(
             Precondition::BoundsNotManaged => autoscalers::controller_of(target)
                 .map(|name| format!("its bounds are set by {name}")),
             Precondition::ResourcesNotAutoscaled => {
-                describe_vertical_autoscaler_conflict(objects, action).await?
+                describe_vertical_autoscaler_conflict(objects, action, &resized).await?
             }
             Precondition::ReachesPods => {
                 describe_rewritten_resources(objects, action, target).await?
@@ -72,6 +79,21 @@ pub(crate) async fn find_violation<O: VersionedStore>(
         }
     }
     Ok(None)
+}
+
+fn resized_containers<'a>(action: &'a Action, target: &Value, planned: &'a Value) -> Vec<&'a str> {
+    if action.remediation.steps().is_empty() {
+        return action.remediation.resized_containers();
+    }
+    let resized = |container: &'a Value| {
+        let name = container["name"].as_str()?;
+        let old = target.pointer(&container_pointer(target, name).ok()?)?;
+        (old["resources"] != container["resources"]).then_some(name)
+    };
+    let pod = &planned["spec"]["template"]["spec"];
+    let lists = [&pod["containers"], &pod["initContainers"]].into_iter();
+    let containers = lists.filter_map(Value::as_array).flatten();
+    containers.filter_map(resized).collect()
 }
 
 async fn blocking_pod<O: VersionedStore>(
@@ -143,7 +165,10 @@ async fn capacity_violation<O: VersionedStore>(
     // Rolling back an unfinished rollout needs no extra quota: the old pods stay, and the new ones
     // are deleted.
     let count = |field: &str| target["status"][field].as_u64().unwrap_or(0);
-    if matches!(action.remediation, Remediation::Rollback { .. })
+    if matches!(
+        action.remediation,
+        Remediation::Rollback { .. } | Remediation::Change { .. }
+    ) && target["spec"]["replicas"] == planned["spec"]["replicas"]
         && count("updatedReplicas") < count("replicas")
     {
         return Ok(None);
@@ -196,6 +221,7 @@ async fn list_related<O: VersionedStore>(
 async fn describe_vertical_autoscaler_conflict<O: VersionedStore>(
     objects: &O,
     action: &Action,
+    containers: &[&str],
 ) -> PortResult<Option<String>> {
     let (service, kind) = (&action.service, Kind::VerticalPodAutoscaler);
     if !objects.serves(kind).await? {
@@ -203,8 +229,7 @@ async fn describe_vertical_autoscaler_conflict<O: VersionedStore>(
     }
     let all = list_related(objects, kind, &service.namespace).await?;
     let at = workload::ref_for_service(service);
-    let mut containers = action.remediation.resized_containers().into_iter();
-    Ok(containers.find_map(|container| {
+    Ok(containers.iter().find_map(|container| {
         let name = autoscalers::find_vertical_autoscaler(&all, &at, container)?;
         Some(format!(
             "requests and limits of its container {container} are set by the \

@@ -7,7 +7,6 @@ use super::{plan, stamp};
 use crate::client::objects::{Kind, VersionedStore};
 use crate::read::{reader, workload};
 use picket_core::action::{Action, Remediation};
-use picket_core::ids::ServiceId;
 use picket_core::isolation::{Isolation, Labels, labels_of};
 use picket_core::outcome::ObjectRef;
 use picket_core::ports::{PortError, PortResult};
@@ -16,16 +15,6 @@ use picket_core::quarantine::{
 };
 use serde_json::{Value, json};
 use std::slice;
-
-/// Returns the policy that denies the traffic of a workload's quarantined pods.
-pub(crate) fn policy_ref(service: &ServiceId, cluster_wide: bool) -> ObjectRef {
-    if cluster_wide {
-        return Kind::ClusterNetworkPolicy
-            .object_ref("", &quarantine::cluster_policy_name(service));
-    }
-    let name = quarantine::pod_policy_name(&service.name);
-    Kind::NetworkPolicy.object_ref(&service.namespace, &name)
-}
 
 /// Returns the spec with which a policy selects no pod.
 pub(crate) fn lifted_spec(policy: &ObjectRef) -> Value {

@@ -15,6 +15,8 @@ use serde_json::{Value, json};
 pub const ACTION_ID: &str = "picket.dev/action-id";
 /// The highest fencing token that this object has accepted (I3).
 pub const FENCING_TOKEN: &str = "picket.dev/fencing-token";
+/// The ledger entry that created this object. The admission policy lets Picket delete no others.
+pub const CREATED_BY: &str = "picket.dev/created-by";
 /// On the cluster's fence: the highest token that Picket has written to any target.
 pub(crate) const HIGHEST_TOKEN: &str = "picket.dev/highest-token";
 /// Above all real tokens. With a leading zero it has the 18 digits that the policies accept.

@@ -1,7 +1,7 @@
 //! Tests `revert_change` on each kind that it covers.
 
 use super::*;
-use picket_core::change::{ChangedObject, FieldChange, FieldPath, FieldValue, PathStep};
+use picket_core::change::{ChangedObject, FieldChange, FieldPath, FieldValue};
 use picket_core::revert::{Revert, state_of};
 
 pub(crate) const KINDS: [Kind; 4] = [
@@ -39,14 +39,7 @@ fn changed_path(kind: Kind) -> FieldPath {
         Kind::Ingress => "spec.defaultBackend.service.port.number",
         _ => "spec.maxReplicas",
     };
-    let step = |step: &str| match step.split_once('=') {
-        Some((key, value)) => PathStep::Item {
-            key: key.into(),
-            value: value.into(),
-        },
-        None => PathStep::Key(step.into()),
-    };
-    FieldPath(path.split('.').map(step).collect())
+    changes::path(path)
 }
 
 /// Returns the remedy that makes a stored [`sample`] that of the number 8.

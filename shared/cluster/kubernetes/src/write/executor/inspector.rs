@@ -8,6 +8,9 @@ use serde_json::{Value, json};
 
 impl<O: VersionedStore> TargetInspector for ObjectExecutor<O> {
     async fn inspect(&self, work: &Work) -> PortResult<TargetSnapshot> {
+        if let Some(step) = self.step_work(work)? {
+            return step.inspect().await;
+        }
         let (at, reading, _) = self.read_and_plan(work).await?;
         encode_snapshot(at, &reading)
     }

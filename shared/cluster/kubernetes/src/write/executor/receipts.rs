@@ -81,6 +81,7 @@ pub(super) fn build_receipt(
         resource_version_before: before.resource_version.clone(),
         resource_version_after: version_after,
         applied_at: now,
+        steps: Vec::new(),
     };
     rollback::mask(receipt, reading)
 }

@@ -1,4 +1,4 @@
-//! Restarts the workload after a revert of a ConfigMap, or its undo. This is the only action with
+//! Restarts the workload after a revert of a ConfigMap, or its undo. This is the only claim with
 //! writes to two objects. The second is sent only after the first has landed, and never to a
 //! workload with a higher fencing token.
 

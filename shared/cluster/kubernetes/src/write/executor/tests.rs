@@ -47,6 +47,9 @@ impl VersionedStore for &RecordingObjects {
     async fn create(&self, at: &ObjectRef, object: &Value, mode: WriteMode) -> PortResult<Value> {
         self.objects.create(at, object, mode).await
     }
+    async fn delete(&self, at: &ObjectRef, uid: &str, version: &str) -> PortResult<()> {
+        self.objects.delete(at, uid, version).await
+    }
     async fn serves(&self, kind: Kind) -> PortResult<bool> {
         self.objects.serves(kind).await
     }
