@@ -23,6 +23,8 @@ const RBAC_MANIFEST: &str = concat!(
     include_str!("../../../../../deploy/helm/picket/manifests/quarantine.yaml"),
     "---\n",
     include_str!("../../../../../deploy/helm/picket/manifests/config-maps.yaml"),
+    "---\n",
+    include_str!("../../../../../deploy/helm/picket/manifests/changer.yaml"),
 );
 
 /// The suffix for the paths of watches.
@@ -51,6 +53,7 @@ impl ApiRequest {
         };
         let who = match header(AUTHORIZATION) {
             "Bearer reads" => "observer",
+            "Bearer writes" if request.headers().contains_key("impersonate-user") => "changer",
             "Bearer writes" => "actuator",
             other => other,
         };
@@ -92,6 +95,7 @@ impl ApiRequest {
             ("GET", false) if path != self.path => "watch",
             ("GET", false) => "list",
             ("POST", _) => "create",
+            ("DELETE", _) => "delete",
             _ => "patch",
         };
         (group != "authorization.k8s.io")
@@ -141,7 +145,7 @@ fn documented_requests() -> BTreeSet<ApiRequest> {
             for method in cells[1].split(", ") {
                 let (method, query, body) = match method {
                     "watch" => ("GET", WATCH_QUERY, ""),
-                    "POST" => (method, "", "application/json"),
+                    "POST" | "DELETE" => (method, "", "application/json"),
                     "PATCH" => (method, "", "application/merge-patch+json"),
                     _ => (method, "", ""),
                 };
@@ -193,7 +197,10 @@ async fn every_request_is_documented_and_the_roles_grant_exactly_these() {
             next.run(request)
         }))
     };
+    // Each creation waits for its fence.
+    tokio::time::pause();
     conformance::run_suite(|| async { SimulatedServer::empty().with_layer(listen.clone()) }).await;
+    tokio::time::resume();
     let cluster = SimulatedServer::empty().with_layer(listen.clone());
     let executor = crate::KubernetesExecutor::new(cluster.objects("writes"));
     executor.check_fence_enforcement().await.unwrap();
@@ -256,9 +263,11 @@ async fn every_request_is_documented_and_the_roles_grant_exactly_these() {
         "the tables in docs/reference/kubernetes-api.md must contain\n{}",
         rows(&seen)
     );
+    let impersonation = ("actuator".into(), "impersonate serviceaccounts.".into());
     assert_eq!(
         seen.iter()
             .filter_map(ApiRequest::required_permission)
+            .chain([impersonation])
             .collect::<BTreeSet<_>>(),
         granted_permissions(),
         "the roles must grant exactly the permissions that the requests need"

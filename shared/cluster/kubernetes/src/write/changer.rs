@@ -2,7 +2,7 @@
 //! creations (docs/reference/kubernetes-api.md, "Permission to restore").
 
 use super::executor::{ObjectExecutor, empty_object};
-use super::fences::FENCE_ATTEMPTS_MAX;
+use super::fences::{FENCE_ATTEMPTS_MAX, get_optional};
 use super::stamp;
 use crate::client::objects::{Kind, VersionedStore, WriteMode};
 use picket_core::outcome::ObjectRef;
@@ -113,6 +113,15 @@ impl<O: VersionedStore> ObjectExecutor<O> {
         let public = key.map(|key| key.public().to_string());
         let written = self.annotate_fence(KEY_ANNOTATION, |_| public.clone());
         checked.and(written.await)
+    }
+
+    pub(super) async fn read_creation_fence(
+        &self,
+        namespace: &str,
+    ) -> PortResult<Option<FencingToken>> {
+        let fence = get_optional(self.objects(), &self.fence).await?;
+        let key = creation_fence_annotation(namespace);
+        Ok(fence.and_then(|fence| stamp::token_in(&fence, &key)))
     }
 
     /// Returns once no creation in the object's namespace with a token below `token` can land. A

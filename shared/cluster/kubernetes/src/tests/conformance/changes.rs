@@ -117,9 +117,13 @@ impl<W: TestCluster> StepFixture<W> {
         let mut object = world.read(&at).unwrap_or_else(|| empty_object(&at));
         let env = json!([{"name": "ADDED", "value": "1"}, {"name": "DB", "value": format!("{SECRET}Kept")}]);
         match fault.kind {
-            Kind::Deployment => path(&format!("{CART}.env")).set(&mut object, Some(env)),
             Kind::ConfigMap => object["data"] = json!({"mode": format!("{SECRET}Kept")}),
-            _ => object["spec"] = json!({"ports": [{"name": "web", "port": 80}]}),
+            Kind::Service => object["spec"] = json!({"ports": [{"name": "web", "port": 80}]}),
+            _ => {
+                object["spec"]["selector"] = json!({"matchLabels": {"app": "cart"}});
+                object["spec"]["template"] = pod_template("v2");
+                path(&format!("{CART}.env")).set(&mut object, Some(env));
+            }
         }
         fault.path.set(&mut object, Some(fault.values[1].clone()));
         world.put_external(object);
@@ -165,7 +169,9 @@ impl<W: TestCluster> StepFixture<W> {
 
     pub(crate) fn work(&self) -> Work {
         let steps = vec![self.step.clone()];
-        cart_action(Remediation::Change { steps })
+        let whole = cart_action(Remediation::Change { steps });
+        let action = whole.action().parts().remove(0);
+        Work::Do { action }
     }
 
     fn object(&self) -> Value {
@@ -238,6 +244,10 @@ pub(crate) async fn run_suite<W: TestCluster + Send + Sync, F: Future<Output = W
         })
         .await;
         shows_no_hidden_value(&StepFixture::new(make().await, fault)).await;
+    }
+    for kind in [Kind::StatefulSet, Kind::DaemonSet] {
+        let [variable, ..] = faults();
+        shows_no_hidden_value(&StepFixture::new(make().await, Fault { kind, ..variable })).await;
     }
     let [variable, config_map, service, ..] = faults();
     let workload = async || StepFixture::new(make().await, variable.clone());
@@ -433,6 +443,7 @@ async fn unanswered_creation_is_never_absent<W: TestCluster + Send + Sync>(
     );
     assert_refused(&fixture.execute_action(&before).await, "");
     fixture.fence_action(9).await.unwrap();
+    assert_eq!(fixture.snapshot().await.token, Some(FencingToken(9)));
     assert_refused(&executor.execute_as("act-2", &work, 8, &before).await, "");
     assert_eq!(fixture.object(), Value::Null);
 

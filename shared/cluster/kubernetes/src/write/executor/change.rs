@@ -259,8 +259,12 @@ impl<O: VersionedStore> StepWork<'_, O> {
             prepared.undo = undo.transpose().map_err(|why| self.refuse(why))?;
         }
         content[SEALED] = self.seal(&prepared);
+        let token = match target {
+            Some(_) => executor.read_cluster_fence().await?.token_of(target),
+            None => executor.read_creation_fence(&at.namespace).await?,
+        };
         Ok(TargetSnapshot {
-            token: executor.read_cluster_fence().await?.token_of(target),
+            token,
             ..self.snapshot(target, content)
         })
     }
