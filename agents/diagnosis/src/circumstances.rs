@@ -9,6 +9,7 @@ use picket_core::ids::ServiceId;
 use picket_core::owner::ManagingTool;
 use picket_core::ports::{DiagnosisContext, Readings};
 use picket_core::revisions::RollbackRisk;
+use picket_core::steps::ObjectStep;
 use picket_core::workload::{DEPLOYMENT_CONFIG, describe_blocking_pod};
 
 /// Returns a reason if Picket never changes workloads of this kind.
@@ -17,14 +18,43 @@ pub(crate) fn unsupported_workload_kind_reason(service: &ServiceId) -> Option<St
         .then(|| "Picket does not modify OpenShift DeploymentConfigs".to_owned())
 }
 
-/// Returns true if the action replaces pods and may stop all of them at the same time.
+/// Returns true if the action replaces the pods of a workload and may stop all of them at once.
 pub(crate) fn may_stop_all_pods(action: &Action, context: &DiagnosisContext) -> bool {
-    let replaces = action.replaces_pods();
-    let known = context
-        .facts
-        .as_ref()
-        .and_then(|facts| facts.services.get(&action.service));
-    replaces && known.is_some_and(|known| known.desired > 0 && known.kept_ready == Some(0))
+    action.parts().iter().any(|part| {
+        let facts = context.facts.as_ref();
+        let known = facts.and_then(|facts| facts.services.get(&part.service));
+        let effects = part.effects();
+        effects.replaces_pods
+            && known.is_some_and(|known| known.desired > 0 && effects.kept_ready(known) == Some(0))
+    })
+}
+
+/// Returns the step of a restore that takes back a change of this workload's pod template.
+pub(crate) fn step_on_template<'a>(
+    action: &'a Action,
+    workload: &ServiceId,
+) -> Option<&'a ObjectStep> {
+    let template = FieldPath::of_keys(&["spec", "template"]);
+    action.remediation.steps().iter().find(|step| {
+        let mut edits = step.edits.iter();
+        step.is_of(workload) && edits.any(|edit| edit.path.0.starts_with(&template.0))
+    })
+}
+
+/// Returns the risks of a rollback. A restore of a pod template shares that of a migration.
+pub(crate) fn rollback_risks(action: &Action, readings: Option<&Readings>) -> Vec<RollbackRisk> {
+    if step_on_template(action, &action.service).is_none() {
+        return RollbackRisk::find_for_action(action, readings);
+    }
+    let current = readings.and_then(|known| known.circumstances.history.revisions.first());
+    let to_revision = current.map_or(0, |revision| revision.number - 1);
+    let rollback = Action {
+        service: action.service.clone(),
+        remediation: Remediation::Rollback { to_revision },
+    };
+    let mut risks = RollbackRisk::find_for_action(&rollback, readings);
+    risks.retain(|risk| matches!(risk, RollbackRisk::Job { .. }));
+    risks
 }
 
 /// Returns the suspect change that the action takes back.
@@ -34,6 +64,12 @@ fn change_taken_back<'a>(action: &Action, readings: &'a Readings) -> Option<&'a 
     let part = match &action.remediation {
         Remediation::RevertChange { revert } => {
             return changes.find(|change| change.object == revert.object);
+        }
+        Remediation::Change { steps } => {
+            return changes.find(|change| {
+                let mut objects = steps.iter().map(|step| &step.object);
+                objects.any(|it| it.kind == change.object.kind && it.name == change.object.name)
+            });
         }
         Remediation::Rollback { .. } => "template",
         Remediation::Scale { .. } => "replicas",
@@ -53,10 +89,14 @@ fn change_taken_back<'a>(action: &Action, readings: &'a Readings) -> Option<&'a 
 /// Returns the tool that would write over the action. To take back an edit by hand restores what
 /// the tool has specified, so that lasts.
 fn opposing_tool<'a>(action: &Action, readings: &'a Readings) -> Option<&'a ManagingTool> {
+    let names_objects = matches!(
+        action.kind(),
+        RemediationKind::RevertChange | RemediationKind::Change
+    );
     match change_taken_back(action, readings) {
         Some(change) if change.is_by_hand() => None,
-        // The object of a revert need not have the same owner as the workload.
-        Some(change) if action.kind() == RemediationKind::RevertChange => change.tool.as_ref(),
+        // The object of a revert or a restore need not have the same owner as the workload.
+        Some(change) if names_objects => change.tool.as_ref(),
         _ => readings.circumstances.owner.as_ref(),
     }
 }
@@ -65,13 +105,13 @@ fn opposing_tool<'a>(action: &Action, readings: &'a Readings) -> Option<&'a Mana
 pub(crate) fn reason_to_wait(action: &Action, context: &DiagnosisContext) -> Option<String> {
     let readings = context.readings.get(&action.service)?;
     let known = &readings.circumstances;
-    if let Some(why) = opposing_tool(action, readings).and_then(|it| it.overwrites(action.kind())) {
+    if let Some(why) = opposing_tool(action, readings).and_then(|it| it.overwrites(action)) {
         return Some(why);
     }
     if let Some(why) = picket_core::kinds::rollback::why_useless(action, readings) {
         return Some(why);
     }
-    if let Some(hold) = known.update_hold.filter(|hold| hold.blocks(action.kind())) {
+    if let Some(hold) = known.update_hold.filter(|hold| hold.blocks(action)) {
         return Some(hold.to_string());
     }
     // Pods that are evicted or deleted come back with the same faulty template, so rollbacks and
@@ -115,7 +155,7 @@ pub(crate) fn risks_of(action: &Action, context: &DiagnosisContext) -> Vec<Appro
     let is_stopped = readings.is_some_and(Readings::is_stopped_by_others);
     let stopped =
         (is_stopped && !context.notes.is_patient).then_some(ApprovalReason::StoppedByOthers);
-    RollbackRisk::find_for_action(action, readings)
+    rollback_risks(action, readings)
         .into_iter()
         .map(|risk| ApprovalReason::Rollback { risk })
         .chain(stopped)
@@ -143,7 +183,7 @@ pub(crate) fn details_for_approver(action: &Action, context: &DiagnosisContext) 
     });
     let reverted = opposing_tool(action, readings).and_then(|tool| match &action.remediation {
         Remediation::Rollback { to_revision } => {
-            tool.revert_warning(kind, known.history.rollback_changes(*to_revision))
+            tool.revert_warning(action, known.history.rollback_changes(*to_revision))
         }
         // The fields of a revert are those of the change that it takes back.
         Remediation::RevertChange { revert } => {
@@ -151,9 +191,9 @@ pub(crate) fn details_for_approver(action: &Action, context: &DiagnosisContext) 
             for field in &mut fields {
                 std::mem::swap(&mut field.before, &mut field.after);
             }
-            tool.revert_warning(kind, Some(&fields))
+            tool.revert_warning(action, Some(&fields))
         }
-        _ => tool.revert_warning(kind, None),
+        _ => tool.revert_warning(action, None),
     });
     Details {
         needed_command: blocking_pod

@@ -50,7 +50,11 @@ pub(crate) fn repeated_failure(
     })?;
     Some(format!(
         "{} did not help with {description} on {} the last {} times it was tried ({}: {})",
-        p.remedy, p.service.name, p.failures_in_a_row, p.incident, p.outcome
+        p.remedy.noun(),
+        p.service.name,
+        p.failures_in_a_row,
+        p.incident,
+        p.outcome
     ))
 }
 
@@ -68,6 +72,8 @@ pub(crate) fn describe_post_mortem(p: &PostMortem) -> String {
     };
     format!(
         "post-mortem of {}: {} {helped} ({}){times}",
-        p.incident, p.remedy, p.outcome
+        p.incident,
+        p.remedy.noun(),
+        p.outcome
     )
 }

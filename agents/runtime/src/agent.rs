@@ -5,23 +5,25 @@ mod obstacles;
 mod paging;
 mod planning;
 mod playbooks;
+mod proposing;
 mod requested;
+mod restores;
 mod same_change;
 mod suspects;
 
-use crate::case::{NextStep, is_offer, is_step};
+use crate::case::{NextStep, is_step};
 use crate::cluster::ClusterView;
 use crate::denials::DenialHistory;
 use crate::experience::PostMortemStore;
 use crate::findings::is_episode_of_check;
 use crate::intrusion::EarlierEvents;
+use crate::restores::is_attested;
 use crate::{AgentPorts, AgentProfile, AgentSettings, IncidentCase};
 use picket_core::action::{Action, RemediationKind};
 use picket_core::case_decision::CaseDecision;
-use picket_core::coordination::{Answer, Command, CoordinatorStatus, Decision, LedgerEntry};
+use picket_core::coordination::{Command, CoordinatorStatus, LedgerEntry};
 use picket_core::diagnosis::Diagnosis;
 use picket_core::ids::{ClusterName, IncidentId};
-use picket_core::incident::IncidentStatus;
 use picket_core::incident::{ChangeEvent, Incident};
 use picket_core::mitigation::MITIGATION;
 use picket_core::pages::{Notice, Outbox};
@@ -29,11 +31,9 @@ use picket_core::phase::PhaseState;
 use picket_core::policy::PolicyView;
 use picket_core::ports::{Bus, Coordinator, DiagnosticEngine, PortResult, SafetyPolicyEngine};
 use picket_core::proposal::Proposal;
-use picket_core::revisions::with_rollback_changes;
 use picket_core::severity::Severity;
 use picket_core::steering::PageSetting;
 use picket_core::time::Timestamp;
-use picket_core::words::IncidentWords;
 use picket_detection::IncidentEvent;
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -76,8 +76,7 @@ impl StepInputs<'_> {
                 let pods = view.readings(service).and_then(|known| known.pods);
                 pods.is_some_and(|pods| pods.current.oom_killed_at.is_some())
             } else {
-                // The observer offers a revert only while the failure lasts.
-                action.remediation.revert().is_some() || view.degraded_since(service).is_some()
+                is_attested(action) || view.degraded_since(service).is_some()
             }
         })
     }
@@ -327,6 +326,7 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine> Agent<B
             return Ok(());
         };
         let denied = self.denial_reason(&case.incident, &diagnosis);
+        let shared = self.plan_to_share(case, &diagnosis).cloned().map(Box::new);
         let Some(case) = self.cases.get_mut(id) else {
             return Ok(());
         };
@@ -369,7 +369,9 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine> Agent<B
         };
         case.record_diagnosis(diagnosis, &step, now);
         let mut result = Ok(());
-        if self.is_cut_off && matches!(step, NextStep::Propose(_)) {
+        if let Some(plan) = shared {
+            case.share(&plan, now, self.settings.attempts_max);
+        } else if self.is_cut_off && matches!(step, NextStep::Propose(_)) {
             case.decision = Some(CaseDecision::NotDone(CUT_OFF.to_owned()));
         } else if let NextStep::Propose(action) = step
             && !case.keep_waiting_for_model(&action, now)
@@ -378,23 +380,7 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine> Agent<B
             if let Some(digest) = case.offered_playbook().map(|one| one.digest.clone()) {
                 case.playbooks.turn = Some(digest);
             }
-            match self.reason_to_wait(id, &action, round) {
-                Some(why) => {
-                    if let Some(case) = self.cases.get_mut(id) {
-                        case.decision = Some(why.into());
-                        if action.remediation.revert().is_some() {
-                            case.wait_for_limit(now.plus_ms(self.settings.again_ms));
-                        }
-                    }
-                }
-                None => {
-                    result = self.propose(id, action, round).await;
-                    // The page must name the obstacle.
-                    if let Some(case) = self.cases.get_mut(id).filter(|_| !self.settings.replay) {
-                        case.follow_obstacle(round.status, round.policy, now);
-                    }
-                }
-            }
+            result = self.propose_or_wait(id, action, round).await;
         }
         result.and(self.publish_case(id).await)?;
         self.let_rest(id, now);
@@ -410,175 +396,5 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine> Agent<B
                 self.cases.contains_key(other)
             });
         denied.then(|| CaseDecision::DeniedByPerson(action.sentence()))
-    }
-
-    /// Returns why an episode, a hardening, or an agent with non-urgent findings
-    /// (`AgentProfile::patient`) must not act now.
-    fn reason_to_wait(
-        &self,
-        id: &IncidentId,
-        action: &Action,
-        round: StepInputs<'_>,
-    ) -> Option<String> {
-        if is_episode_of_check(id) && !self.cases.get(id).is_some_and(|case| round.confirms(case)) {
-            return Some("waiting until the result of the check is known again".to_owned());
-        }
-        if self
-            .cases
-            .get(id)
-            .is_some_and(|case| case.waits_for_request(round.now))
-        {
-            return Some("waiting for the result of the requested action".to_owned());
-        }
-        let cluster = &action.service.cluster;
-        let view = round.clusters.get(cluster);
-        if let Some(why) = view.and_then(|view| view.reason_not_to_lower(action, round.now)) {
-            return Some(why);
-        }
-        if let Some(revert) = action.remediation.revert() {
-            // One change can break several workloads, which then have a case each.
-            let mut cases = self.cases.values();
-            let other = cases.find(|case| {
-                let proposed = case.proposed_revert();
-                case.has_action_in_flight() && proposed.is_some_and(|r| r.shares_object(revert))
-            });
-            if let Some(other) = other {
-                let workload = &other.incident.service;
-                return Some(format!("waiting for the same revert for {workload}"));
-            }
-        }
-        let is_hardening = action.kind() == RemediationKind::Harden;
-        let near = view.and_then(|view| view.incident_around(&action.service));
-        if let Some(open) = near.filter(|_| is_hardening) {
-            return Some(format!(
-                "waiting for the open incident on {} to end",
-                open.service
-            ));
-        }
-        // The lowered requests may be the cause of the incident that it would wait for.
-        if !(self.profile.patient || is_hardening) || action.only_raises_requests() {
-            return None;
-        }
-        if let Some(other_incident) =
-            view.and_then(|view| view.open_incident_of_other_agent(self.profile.kind))
-        {
-            return Some(format!(
-                "waiting for the open incident on {} to end",
-                other_incident.service
-            ));
-        }
-        let busy = self.cases.iter().find(|(other, case)| {
-            *other != id && &case.incident.service.cluster == cluster && case.has_action_in_flight()
-        });
-        busy.map(|(_, case)| format!("waiting for the action on {}", case.incident.service))
-    }
-
-    async fn propose(
-        &mut self,
-        id: &IncidentId,
-        action: Action,
-        round: StepInputs<'_>,
-    ) -> PortResult<()> {
-        let now = round.now;
-        let Some(case) = self.cases.get(id) else {
-            return Ok(());
-        };
-        let Some(diagnosis) = &case.diagnosis else {
-            return Ok(());
-        };
-        let Some((cause, _)) = diagnosis.verdict.remedy() else {
-            return Ok(());
-        };
-        let view = round.clusters.get(&action.service.cluster);
-        let readings = view.and_then(|v| v.readings(&action.service));
-        let saving = view.zip(readings).and_then(|(view, now)| {
-            (self.profile.priced_saving_usd)(&action, now, view.findings.supplied())
-        });
-        let is_playbook = diagnosis.details.playbook.is_some();
-        // The approver needs the warnings even if the symptoms have paused.
-        let mut record = case.record();
-        record.incident.status = IncidentStatus::Open;
-        record.quiet = None;
-        let sentence = with_rollback_changes(IncidentWords::of(&record).text(), &action, readings);
-        let proposal = Proposal {
-            id: format!("{id}-{}-{}", self.nonce, case.proposals + 1).into(),
-            agent: self.profile.kind,
-            incident: case.shown_id().clone(),
-            cause,
-            severity: case.incident.severity,
-            confidence: if is_playbook {
-                1.0
-            } else {
-                diagnosis.confidence
-            },
-            services_degraded: case.degraded_service_count(),
-            evidence_echo: round.evidence_time(&action),
-            symptoms: case.incident.symptoms(),
-            action: action.clone(),
-            replay: self.settings.replay,
-            monthly_saving_usd: saving,
-            sentence,
-            model: None,
-            approval_reasons: diagnosis.verdict.approval_reasons().to_vec(),
-            awaits_model: self.settings.has_model
-                && !case.incident.is_episode()
-                && !case.model_waits.has_begun(&action),
-        };
-        let is_offer = is_offer(&proposal);
-        let early = view
-            .and_then(ClusterView::facts)
-            .map(|facts| self.ports.policy.check(&proposal, facts, now))
-            .unwrap_or_default();
-        if !early.is_empty() {
-            return self.handle_denial(id, action, &early, "policy", round);
-        }
-        let request_id = format!("propose-{}", proposal.id);
-        let answer = self
-            .ports
-            .coordinator
-            .submit(
-                request_id.into(),
-                Command::Propose {
-                    proposal: Box::new(proposal),
-                },
-            )
-            .await?;
-        let Some(case) = self.cases.get_mut(id) else {
-            return Ok(());
-        };
-        match answer {
-            Answer::Decided { entry, decision } => {
-                case.proposals += 1;
-                case.is_offer = is_offer;
-                case.monthly_saving_usd = saving;
-                // A denied proposal does not count as an attempt.
-                case.attempts += u32::from(!matches!(decision, Decision::Denied { .. }));
-                case.entry = Some(entry);
-                case.blockage.left_behind = None;
-                case.decide(CaseDecision::answered(&decision));
-                match decision {
-                    Decision::Denied { violations } => {
-                        return self.handle_denial(id, action, &violations, "coordinator", round);
-                    }
-                    Decision::Shadowed => {
-                        case.block(action, now);
-                        case.give_up();
-                    }
-                    Decision::AwaitingApproval | Decision::Queued { .. } => {
-                        case.mark_waiting_for_ledger()
-                    }
-                    Decision::Permitted { .. } => case.mark_permitted(),
-                }
-            }
-            Answer::AwaitsModel => {
-                case.proposals += 1;
-                case.begin_wait_for_model(&action, now);
-            }
-            Answer::Refused { violations } => {
-                return self.handle_denial(id, action, &violations, "coordinator", round);
-            }
-            other => tracing::error!(?other, "unexpected response to a proposal"),
-        }
-        Ok(())
     }
 }

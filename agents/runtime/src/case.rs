@@ -11,6 +11,7 @@ mod record;
 mod relapse;
 mod request;
 mod resting;
+mod restore;
 mod same_change;
 mod situation;
 mod steps;
@@ -27,6 +28,7 @@ pub(crate) use steps::is_step;
 
 use super::causes::CauseProfile;
 use super::denials::is_denied;
+use super::restores::is_restore;
 use picket_core::action::{Action, Remediation, RemediationKind};
 use picket_core::case_decision::CaseDecision;
 use picket_core::coordination::LedgerEntry;
@@ -179,6 +181,7 @@ pub struct IncidentCase {
     pub(super) blockage: blocked::Blockage,
     pub(super) request: Option<request::FollowedRequest>,
     pub(super) playbooks: playbook::PlaybookWork,
+    pub(super) restoring: restore::Restoring,
 }
 
 impl IncidentCase {
@@ -234,6 +237,7 @@ impl IncidentCase {
             blockage: blocked::Blockage::default(),
             request: None,
             playbooks: playbook::PlaybookWork::default(),
+            restoring: restore::Restoring::default(),
         }
     }
 
@@ -405,8 +409,9 @@ impl IncidentCase {
     /// `causes` are those that the agent handles.
     pub(super) fn next_step(&self, diagnosis: &Diagnosis, causes: &[CauseProfile]) -> NextStep {
         let own = |cause| causes.iter().find(|own| own.cause == cause);
-        let did_not_help =
-            |kind: RemediationKind| NextStep::Exhausted(CaseDecision::DidNotHelp(kind.to_string()));
+        let did_not_help = |kind: RemediationKind| {
+            NextStep::Exhausted(CaseDecision::DidNotHelp(kind.noun().into()))
+        };
         let Some((cause, action)) = diagnosis.verdict.remedy() else {
             return match &diagnosis.verdict {
                 Verdict::Abstained { why } => {
@@ -440,7 +445,8 @@ impl IncidentCase {
                 .useless
                 .iter()
                 .any(|one| (one.kind(), &one.service) == (action.kind(), &action.service));
-        if was_useless || (self.tried.contains(&action.kind()) && own(cause).is_some()) {
+        let was_tried = self.tried.contains(&action.kind()) && own(cause).is_some();
+        if (was_useless || was_tried) && !self.is_further_restore(action) {
             return did_not_help(action.kind());
         }
         match self.not_possible.get(&action.kind()) {
@@ -491,6 +497,7 @@ impl IncidentCase {
         };
         self.decide(decision::of_entry(entry));
         self.follow_wait_in_ledger(entry, now);
+        self.restoring.follow(entry);
         let (action, was_queued) = (entry.work.action(), self.queued_entry().is_some());
         self.entry_state = Some(entry.state);
         self.paging.action_severity = Some(entry.alert_severity());
@@ -527,6 +534,10 @@ impl IncidentCase {
             S::Denied if blocked::has_blocker(&entry.violations) => {
                 self.block(action.clone(), now);
                 self.give_up();
+            }
+            S::Cancelled if has_rule(LimitRule::NotPossible) && is_restore(action) => {
+                self.follow_impossible_restore(entry);
+                self.retry_if_attempts_remain(now, attempts_max);
             }
             S::Cancelled if has_rule(LimitRule::NotPossible) => {
                 let until = entry

@@ -1,13 +1,15 @@
 //! Tracks the actions that operators have denied. The coordinator would refuse them anyway, but
 //! this lets the agent try another remedy instead.
 
-use picket_core::action::{Action, RemediationKind};
+use picket_core::action::{Action, Digest, RemediationKind};
 use picket_core::cause::Cause;
+use picket_core::change::Suspect;
 use picket_core::coordination::LedgerEntry;
 use picket_core::ids::{IncidentId, ServiceId};
 use picket_core::incident::Incident;
 use picket_core::ledger::EntryState;
 use picket_core::limits::LimitRule;
+use picket_core::steps::ObjectStep;
 use picket_core::time::Timestamp;
 use std::collections::VecDeque;
 
@@ -21,6 +23,10 @@ struct Denial {
     kind: RemediationKind,
     cause: Cause,
     at: Timestamp,
+    /// The incident that people saw.
+    shown: IncidentId,
+    /// The steps of a restore, which any case of its change could propose again.
+    steps: Vec<Digest>,
 }
 
 #[derive(Debug, Default)]
@@ -39,12 +45,15 @@ impl DenialHistory {
             return;
         }
         let (proposal, action) = (&entry.proposal, entry.work.action());
+        let steps = action.remediation.steps().iter();
         self.0.push_back(Denial {
             incident,
             service: action.service.clone(),
             kind: action.kind(),
             cause: proposal.cause,
             at: entry.history.last().map_or(Timestamp(0), |(at, _)| *at),
+            shown: proposal.incident.clone(),
+            steps: steps.map(ObjectStep::digest).collect(),
         });
         if self.0.len() > DENIALS_MAX {
             self.0.pop_front();
@@ -53,10 +62,29 @@ impl DenialHistory {
 
     /// Forgets the denials from before a person asked again. The coordinator still refuses what
     /// that person may not ask for.
-    pub(super) fn forget_until(&mut self, incident: &Incident, at: Timestamp) {
+    pub(super) fn forget_until(&mut self, incident: &Incident, shown: &IncidentId, at: Timestamp) {
         self.0.retain(|d| {
-            d.at > at || (d.incident != incident.id && !incident.services.contains(&d.service))
+            let is_own = d.incident == incident.id || incident.services.contains(&d.service);
+            let is_its_plan = !d.steps.is_empty() && d.shown == *shown;
+            d.at > at || !(is_own || is_its_plan)
         });
+    }
+
+    /// Returns true if an operator denied a restore with one of these steps.
+    pub(super) fn has_denied_step(&self, steps: &[ObjectStep]) -> bool {
+        let mut digests = steps.iter().map(ObjectStep::digest);
+        digests.any(|step| self.0.iter().any(|d| d.steps.contains(&step)))
+    }
+
+    /// Returns true if an operator denied an action that would have taken the change back.
+    pub(super) fn has_denied_repair_of(&self, suspect: &Suspect) -> bool {
+        use RemediationKind as R;
+        let is_repair = |d: &Denial| {
+            matches!(d.kind, R::Rollback | R::RevertChange)
+                && d.service == suspect.workload
+                && d.at >= suspect.change.at
+        };
+        self.0.iter().any(is_repair) || self.has_denied_step(suspect.restore_steps())
     }
 
     /// Like [`Self::is_denied_for`], for any cause and any workload of the incident.
@@ -93,6 +121,7 @@ impl DenialHistory {
                     || !known(&d.incident) && d.cause == cause && incident.onset <= d.at;
                 d.incident == incident.id || is_older_name()
             })
+            || self.has_denied_step(action.remediation.steps())
     }
 }
 

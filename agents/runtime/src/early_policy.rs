@@ -3,7 +3,6 @@
 
 use picket_core::facts::ClusterFacts;
 use picket_core::limits::{self, LimitRules, ReservedBudget, RolloutCost, Violation, Wording};
-use picket_core::mitigation::MITIGATION;
 use picket_core::ports::SafetyPolicyEngine;
 use picket_core::proposal::Proposal;
 use picket_core::time::Timestamp;
@@ -41,7 +40,7 @@ impl SafetyPolicyEngine for AgentPolicyCheck {
             let none = ReservedBudget::default();
             broken.extend(limits::check_share(&self.rules, facts, action, cost, &none));
         }
-        let is_mitigation = proposal.cause == MITIGATION || proposal.is_playbook();
+        let is_mitigation = !proposal.origin().names_cause();
         broken
             .into_iter()
             .filter(|violation| {
@@ -60,6 +59,7 @@ mod tests {
     use picket_core::facts::ServiceFacts;
     use picket_core::ids::ServiceId;
     use picket_core::limits::LimitRule;
+    use picket_core::mitigation::MITIGATION;
     use picket_core::severity::Severity;
 
     fn violated_rules(edit: impl FnOnce(&mut Proposal, &mut ServiceFacts)) -> Vec<LimitRule> {

@@ -26,6 +26,7 @@ mod open_intrusions;
 mod plan;
 mod playbooks;
 mod requests;
+mod restores;
 mod rollouts;
 #[cfg(test)]
 mod samples;

@@ -28,7 +28,8 @@ const DIRECT_SCORE: f64 = 10.0;
 #[must_use]
 pub fn is_release(suspect: &Suspect) -> bool {
     let mut fields = suspect.change.fields.iter();
-    suspect.way_back == WayBack::OwnRemedy && fields.any(FieldChange::is_of_pod_template)
+    matches!(suspect.way_back, WayBack::OwnRemedy | WayBack::Restore(_))
+        && fields.any(FieldChange::is_of_pod_template)
 }
 
 /// Returns a problem in the cluster's API as an anomaly, if Picket can take back the change behind
@@ -43,8 +44,8 @@ pub(crate) fn problem_anomaly(
     let failure = known.failure.as_ref()?;
     let (problem, best) = (failure.problem.as_ref()?, failure.suspects.first()?);
     let patience_ms = match best.way_back {
-        WayBack::Revert(_) => EDIT_PATIENCE_MS,
         _ if is_release(best) => RELEASE_PATIENCE_MS,
+        WayBack::Revert(_) | WayBack::Restore(_) => EDIT_PATIENCE_MS,
         _ => return None,
     };
     let shows_pods = |a: &Anomaly| {
@@ -159,7 +160,8 @@ fn has_served_well(suspect: &Suspect, since: Timestamp, known: Option<&Readings>
     let is_part = created.is_some_and(|at| at.since_ms(suspect.change.at).abs() <= SAME_RELEASE_MS);
     is_part
         && !suspect.is_certain
-        && !matches!(suspect.way_back, WayBack::Revert(_))
+        && (is_release(suspect)
+            || !matches!(suspect.way_back, WayBack::Revert(_) | WayBack::Restore(_)))
         && history
             .first_ready_at
             .is_some_and(|at| since.since_ms(at) > SERVED_WELL_MS)

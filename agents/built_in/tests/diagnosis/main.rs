@@ -16,6 +16,7 @@ mod other_agent;
 mod outside_offers;
 mod real_pods;
 mod reranking;
+mod restores;
 mod retrieval;
 mod sizes;
 mod stand_ins;

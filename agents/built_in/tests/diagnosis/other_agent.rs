@@ -113,7 +113,7 @@ fn built_in_manifests_allow_what_the_coordinator_allows_from_the_start() {
         let first = AgentManifest::built_in(profile.kind).unwrap();
         let first = with_revert_change(with_containment(with_set_requests(first)));
         assert_eq!(own.check(), Ok(()));
-        let first = first.with_built_in_mitigations();
+        let first = first.with_built_in_mitigations().with_changes();
         assert_eq!(own.mitigations, first.mitigations);
         assert_eq!((own.priority, own.causes), (first.priority, first.causes));
     }

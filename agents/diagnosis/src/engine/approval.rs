@@ -80,7 +80,9 @@ pub fn reason_of_suspects(
         _ if is_of_sre && failure.suspects.iter().any(|suspect| suspect.is_hinted) => {
             Some(ApprovalReason::LikelyDependency)
         }
-        Remediation::RevertChange { .. } if !suspects.next()?.is_certain => {
+        Remediation::RevertChange { .. } | Remediation::Change { .. }
+            if !suspects.next()?.is_certain =>
+        {
             Some(ApprovalReason::UnprovenChange)
         }
         Remediation::Rollback { .. } if cause == BAD_CHANGE => {

@@ -17,6 +17,7 @@ use picket_core::ports::{DiagnosisContext, Readings};
 /// An incident keeps this many log patterns of each workload, and this many in all.
 const SAVED_PATTERNS_MAX: (usize, usize) = (5, 15);
 const NAMES_MAX: usize = 3;
+const UNDOES_NO_MIGRATION: &str = "It undoes no data migration";
 
 pub(crate) fn describe_veto(action: &Action, veto: Objection) -> String {
     let Objection { force, why, .. } = veto;
@@ -141,6 +142,11 @@ fn observations(facts: &Facts<'_>) -> Vec<(String, Vec<ServiceId>)> {
 
 /// Returns true if the action replaces the pods of a data store that has no persistent volume.
 pub(crate) fn erases_data(action: &Action, context: &DiagnosisContext) -> bool {
+    let parts = action.parts();
+    parts.iter().any(|part| part_erases_data(part, context))
+}
+
+fn part_erases_data(action: &Action, context: &DiagnosisContext) -> bool {
     let readings = context.readings.get(&action.service);
     let has_exporter =
         readings.is_some_and(|r| r.clues.as_ref().is_some_and(|c| c.store.is_some()));
@@ -153,15 +159,15 @@ pub(crate) fn erases_data(action: &Action, context: &DiagnosisContext) -> bool {
 /// approval in any case, unless the cluster's observer is too old to tell it. A repair also says so,
 /// in order to alert as an offer does. A saving can wait in silence.
 pub(crate) fn announces_erasure(action: &Action, context: &DiagnosisContext) -> bool {
-    let wiring = context
-        .readings
-        .get(&action.service)
-        .and_then(|known| known.wiring.as_deref());
-    if wiring.is_none_or(|wiring| wiring.data.is_none()) {
-        return erases_data(action, context);
-    }
-    !context.mitigations.permitted.is_empty()
-        && facts_of(action, context).is_some_and(|known| erasure(action, known).is_some())
+    action.parts().iter().any(|part| {
+        let readings = context.readings.get(&part.service);
+        let wiring = readings.and_then(|known| known.wiring.as_deref());
+        if wiring.is_none_or(|wiring| wiring.data.is_none()) {
+            return part_erases_data(part, context);
+        }
+        !context.mitigations.permitted.is_empty()
+            && facts_of(part, context).is_some_and(|known| erasure(part, known).is_some())
+    })
 }
 
 fn facts_of<'a>(action: &Action, context: &'a DiagnosisContext) -> Option<&'a ServiceFacts> {
@@ -180,6 +186,29 @@ pub fn add_costs(diagnosis: &mut Diagnosis, context: &DiagnosisContext) {
 }
 
 pub(super) fn costs_of(action: &Action, context: &DiagnosisContext) -> Vec<String> {
+    if action.remediation.steps().is_empty() {
+        return costs_of_part(action, context);
+    }
+    let mut parts = action.parts();
+    parts.retain(Action::replaces_pods);
+    let may_have_migrated = parts
+        .iter()
+        .any(|part| facts_of(part, context).is_some_and(|known| damage(part, known).is_some()));
+    let mut costs = Vec::new();
+    // An approver must not have to search a long list for the data that is lost.
+    if parts.len() > NAMES_MAX {
+        let count = parts.len();
+        costs.push(format!(
+            "This erases the memory and local files of {count} workloads"
+        ));
+        parts.retain(|part| part_erases_data(part, context));
+    }
+    costs.extend(parts.iter().flat_map(|part| costs_of_part(part, context)));
+    costs.extend(may_have_migrated.then(|| UNDOES_NO_MIGRATION.to_owned()));
+    costs
+}
+
+fn costs_of_part(action: &Action, context: &DiagnosisContext) -> Vec<String> {
     let name = action.service.workload_name();
     let wiring = (context.readings.get(&action.service)).and_then(|known| known.wiring.as_deref());
     let is_damaging =
@@ -193,7 +222,7 @@ pub(super) fn costs_of(action: &Action, context: &DiagnosisContext) -> Vec<Strin
                 .to_owned()
         }
         _ if !action.replaces_pods() => return Vec::new(),
-        _ if erases_data(action, context) => {
+        _ if part_erases_data(action, context) => {
             format!("This erases the data of {name}, which has no persistent volume")
         }
         (_, Some(wiring)) if !wiring.scratch_volumes.is_empty() => format!(
@@ -235,7 +264,7 @@ fn costs_of_rollback(
     let mut costs = Vec::new();
     // A program that was never ready may still have begun its migration.
     if may_have_migrated || (has_data && changes.iter().any(is_image)) {
-        costs.push("It undoes no data migration".to_owned());
+        costs.push(UNDOES_NO_MIGRATION.to_owned());
     }
     let later = history
         .revisions

@@ -13,7 +13,7 @@ use crate::retrieve::Retriever;
 use crate::size::{RemedyTarget, container_name, more_capacity};
 use picket_core::action::{Action, Remediation};
 use picket_core::action_query::{ActionReview, WantedAction};
-use picket_core::change::{FieldChange, FieldPath, FieldValue, WayBack};
+use picket_core::change::{FieldChange, FieldPath, FieldValue, NoRestore, WayBack};
 use picket_core::ids::ServiceId;
 use picket_core::incident::Incident;
 use picket_core::ports::{DiagnosisContext, PortResult, Readings};
@@ -54,6 +54,7 @@ pub fn size_request(
             };
             scale(readings, known.desired, replicas.unwrap_or_else(suggested))
         }
+        WantedAction::Restore => restore(readings),
         WantedAction::Revert { change } => revert(service, change, context),
         WantedAction::MemoryLimit { .. } | WantedAction::CpuRequest { .. }
             if readings.container.is_none() =>
@@ -113,6 +114,19 @@ fn scale(readings: &Readings, from: u32, replicas: u32) -> Result<Remediation, S
             autoscaler.name
         )),
     }
+}
+
+fn restore(readings: &Readings) -> Result<Remediation, String> {
+    if !readings.restore.is_empty() {
+        let steps = readings.restore.clone();
+        return Ok(Remediation::Change { steps });
+    }
+    Err(match readings.no_restore.clone().unwrap_or_default() {
+        why @ NoRestore::AlreadyThere => {
+            format!("{why}; if it still fails, try `picket rollback` or `picket restart`")
+        }
+        why => why.to_string(),
+    })
 }
 
 /// The change may have been recorded with the failure of a caller.

@@ -4,9 +4,10 @@ use super::{Agent, StepInputs};
 use crate::case::{IncidentCase, is_incident_open};
 use crate::experience::build_post_mortem;
 use crate::group::ENDED_ENTRIES_MAX;
-use picket_core::action::Remediation;
+use crate::restores::{edits_and_replaces_pods, is_restore};
+use picket_core::action::{Action, Remediation};
 use picket_core::coordination::{Command, LedgerEntry};
-use picket_core::ids::{EntryId, ServiceId};
+use picket_core::ids::{EntryId, IncidentId, ServiceId};
 use picket_core::incident::{ChangeEvent, ChangeKind, IncidentStatus};
 use picket_core::incident_record::IncidentRecord;
 use picket_core::ledger::EntryState;
@@ -29,26 +30,22 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine> Agent<B
         let now = round.now;
         for entry in entries.iter().filter(|e| e.state == EntryState::Claimed) {
             let action = entry.work.action();
-            let kind = match action.remediation {
-                Remediation::Rollback { .. } => ChangeKind::PicketRollback,
-                _ => ChangeKind::Picket,
-            };
-            self.acts.push(ChangeEvent {
-                service: action.service.clone(),
-                kind,
+            // The ledger reports a plan again after each step.
+            if is_restore(action) {
+                self.forget_act(action);
+            }
+            let acts = action.parts().into_iter().map(|part| ChangeEvent {
+                kind: kind_of_act(&part),
+                service: part.service,
                 at: now,
                 what: action.sentence(),
                 release: None,
             });
+            self.acts.extend(acts);
         }
         // A write that never landed has changed nothing, so nothing waits for its result.
         for entry in entries.iter().filter(|e| e.state == EntryState::Failed) {
-            let action = entry.work.action();
-            let mut acts = self.acts.iter();
-            let own = acts.rposition(|act| act.what == action.sentence());
-            if let Some(index) = own {
-                self.acts.remove(index);
-            }
+            self.forget_act(entry.work.action());
         }
         self.acts
             .retain(|act| now.since_ms(act.at) < OWN_ACTION_RETENTION_MS);
@@ -66,6 +63,15 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine> Agent<B
             }
         }
         Ok(())
+    }
+
+    /// Forgets the latest time that the action was carried out.
+    fn forget_act(&mut self, action: &Action) {
+        let what = action.sentence();
+        let latest = self.acts.iter().rfind(|act| act.what == what);
+        let at = latest.map(|act| act.at);
+        self.acts
+            .retain(|act| act.what != what || Some(act.at) != at);
     }
 
     /// Ends the waits for a model. A repair that waits in the ledger then goes on, or is withdrawn.
@@ -126,9 +132,12 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine> Agent<B
                 || *target == earlier.incident.service
                 || Some(target) == blamed;
             let mut cases = self.cases.values();
-            (*named == id || *named == shown_id)
-                && fits
-                && !cases.any(|case| case.entry.as_ref() == Some(&entry.id))
+            let is_shared =
+                is_restore(entry.work.action()) && earlier.entry.as_ref() == Some(&entry.id);
+            is_shared
+                || ((*named == id || *named == shown_id)
+                    && fits
+                    && !cases.any(|case| case.entry.as_ref() == Some(&entry.id)))
         };
         entries.retain(|entry| entry.parent.is_none() && is_own(entry));
         let useless = entries.iter().filter(|entry| {
@@ -190,8 +199,6 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine> Agent<B
         entry: &LedgerEntry,
         round: StepInputs<'_>,
     ) -> PortResult<()> {
-        let now = round.now;
-        let id = self.proposer_of(entry);
         let needs_evidence = entry.state == EntryState::Queued
             && entry.parent.is_none()
             && entry
@@ -208,11 +215,26 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine> Agent<B
         let ours = |case: &IncidentCase| {
             case.entry.as_ref() == Some(&entry.id) && case.blockage.left_behind != case.entry
         };
-        if !self.cases.get(&id).is_some_and(ours) {
-            return Ok(());
+        let proposer = self.proposer_of(entry);
+        let is_shared = is_restore(entry.work.action());
+        let cases = self.cases.iter();
+        let cases = cases.filter(|(id, case)| ours(case) && (is_shared || **id == proposer));
+        let followers: Vec<_> = cases.map(|(id, _)| id.clone()).collect();
+        let mut result = Ok(());
+        for id in followers {
+            result = result.and(self.follow_entry(&id, entry, round).await);
         }
-        let attempts_max = self.settings.attempts_max;
-        if let Some(case) = self.cases.get_mut(&id) {
+        result
+    }
+
+    async fn follow_entry(
+        &mut self,
+        id: &IncidentId,
+        entry: &LedgerEntry,
+        round: StepInputs<'_>,
+    ) -> PortResult<()> {
+        let (now, attempts_max) = (round.now, self.settings.attempts_max);
+        if let Some(case) = self.cases.get_mut(id) {
             case.apply_ledger_entry(entry, now, attempts_max);
             // The page must name the obstacle.
             if case.is_open() && !self.settings.replay {
@@ -221,7 +243,7 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine> Agent<B
         }
         if let Some(one) = self
             .cases
-            .get(&id)
+            .get(id)
             // A step that the next one may complete has not failed.
             .filter(|case| !case.may_step_further(entry))
             .and_then(|case| build_post_mortem(case, entry, now))
@@ -230,7 +252,7 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine> Agent<B
                 .write(&self.ports.bus, &entry.id, one)
                 .await?;
         }
-        self.publish_case(&id).await
+        self.publish_case(id).await
     }
 
     /// Refreshes the evidence of an approved or queued entry while its incident still has symptoms,
@@ -253,8 +275,9 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine> Agent<B
             let view = view.filter(|view| view.is_telemetry_current(round.now))?;
             // Telemetry that catches up shows a recovery well before the incident is resolved.
             let has_waited = entry.state == EntryState::Queued && entry.approved_by.is_some();
+            let mut cases = self.cases_of_plan(&entry.id).into_iter().chain([case]);
             ((entry.proposal.cause == MITIGATION || has_waited)
-                && case.has_harm_ended(round.now, view.report_interval_ms()))
+                && cases.all(|case| case.has_harm_ended(round.now, view.report_interval_ms())))
             .then(|| "the newest report shows no harm".to_owned())
         });
         let is_warned = case.is_some_and(|case| case.model_waits.forbids(entry));
@@ -299,6 +322,10 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine> Agent<B
         let Some(entry) = &case.entry else {
             return Ok(());
         };
+        let mut sharers = self.cases_of_plan(entry).into_iter();
+        if sharers.any(|sharer| sharer.reason_to_withdraw().is_none()) {
+            return Ok(());
+        }
         let is_waiting =
             case.queued_entry().is_some() || case.has_pull_request || case.is_offer_open();
         let command = match case.reason_to_withdraw() {
@@ -325,6 +352,18 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine> Agent<B
         let request_id = format!("refresh-{entry}-{}", now.0).into();
         self.ports.coordinator.submit(request_id, command).await?;
         Ok(())
+    }
+}
+
+/// After a restore of its pod template, too, a workload's previous revision is the bad one.
+fn kind_of_act(part: &Action) -> ChangeKind {
+    let mut steps = part.remediation.steps().iter();
+    if matches!(part.remediation, Remediation::Rollback { .. })
+        || steps.any(edits_and_replaces_pods)
+    {
+        ChangeKind::PicketRollback
+    } else {
+        ChangeKind::Picket
     }
 }
 

@@ -1,7 +1,9 @@
 //! Follows what keeps an agent from acting or paging: denials, blockers and page settings.
 
+use super::restores::can_roll_back;
 use super::{Agent, StepInputs};
 use crate::case::has_blocker;
+use crate::restores::{is_attested, is_restore};
 use picket_core::action::Action;
 use picket_core::case_decision::CaseDecision;
 use picket_core::diagnosis::Diagnosis;
@@ -41,7 +43,8 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine> Agent<B
                     status.steering.asked_again_at(&named, case.incident.onset)
                 });
             if let Some(at) = asked.max() {
-                self.denials.forget_until(&case.incident, at);
+                self.denials
+                    .forget_until(&case.incident, case.shown_id(), at);
                 case.ask_again(at, now);
             }
             case.follow_obstacle(status, round.policy, now);
@@ -75,6 +78,18 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine> Agent<B
             by: by.to_owned(),
             why: reasons.join("; "),
         });
+        if is_restore(&action) && !violations.iter().all(|v| holds_for_any_repair(v.rule)) {
+            let view = round.clusters.get(&action.service.cluster);
+            let best = case.current_suspects().first().zip(view);
+            let has_rollback = best.is_some_and(|(best, view)| can_roll_back(best, view));
+            if case.note_refused_restore(&action) || has_rollback {
+                tracing::info!(%id, ?reasons, "The restore was refused; looking for a smaller repair");
+                // The coordinator would repeat its refusal of the last id.
+                case.proposals += 1;
+                case.wait_for_limit(round.now);
+                return Ok(());
+            }
+        }
         let passing = violations.iter().all(|v| {
             use LimitRule as L;
             matches!(
@@ -94,8 +109,8 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine> Agent<B
                     // remedy.
                     | L::DeniedBefore
             )
-            // The observer replaces the revert on offer when the object changes.
-            || (v.rule == L::NotPossible && case.proposed_revert().is_some())
+            // The observer replaces its offer when the object changes.
+            || (v.rule == L::NotPossible && is_attested(&action))
         });
         let mut delay_ms = 2 * self.settings.again_ms;
         if violations.iter().any(|v| v.rule == LimitRule::Cooldown) {
@@ -114,4 +129,21 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine> Agent<B
         }
         Ok(())
     }
+}
+
+/// Returns false if a smaller repair might get past the limit. A missing attestation soon arrives.
+const fn holds_for_any_repair(rule: LimitRule) -> bool {
+    use LimitRule as L;
+    matches!(
+        rule,
+        L::StaleFacts
+            | L::StaleEvidence
+            | L::NotPossible
+            | L::ColdStart
+            | L::Capacity
+            | L::OpenActions
+            | L::Stopped
+            | L::BreakerOpen
+            | L::DeniedBefore
+    )
 }

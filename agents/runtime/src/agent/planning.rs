@@ -29,7 +29,10 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine> Agent<B
             return Ok(None);
         };
         let mut incident = view.current(&case.incident);
-        let failure = failure_of(&incident, |service| view.readings(service));
+        let mut failure = failure_of(&incident, |service| view.readings(service));
+        if let Some(failure) = &mut failure {
+            self.choose_way_back(case, failure, view);
+        }
         // A callee that no request reaches has no anomaly.
         if let Some(best) = failure.as_ref().and_then(|f| f.suspects.first())
             && !incident.services.contains(&best.workload)
@@ -50,6 +53,7 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine> Agent<B
         );
         if let Some(failure) = &failure {
             add_to_context(failure, &mut context);
+            view.add_restored_workloads(failure, &mut context);
         }
         let plans = self.plans(case, &incident, view, now);
         for (service, readings) in &mut context.readings {

@@ -70,6 +70,14 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine> Agent<B
         {
             known.failure.get_or_insert_with(|| Box::new(failure));
         }
+        if let Some((known, seen)) = context
+            .readings
+            .get_mut(service)
+            .zip(view.readings(service))
+        {
+            known.restore.clone_from(&seen.restore);
+            known.no_restore.clone_from(&seen.no_restore);
+        }
         let action = size_request(service, query.wanted, &context)?;
         let judged = match self.ports.engine.objections(&action, &incident, &context) {
             _ if !view.is_telemetry_current(now) => Some(vec![

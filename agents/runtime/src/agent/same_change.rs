@@ -1,5 +1,5 @@
 //! Makes one incident of the cases that one change has caused. The first case lends it its id. The
-//! others go on as before, but their records say `merged_into`, and their pages stay off the bus.
+//! others go on, but their records say `merged_into`, and their pages stay off the bus.
 
 use super::Agent;
 use crate::IncidentCase;
@@ -20,7 +20,7 @@ use std::collections::{BTreeMap, BTreeSet};
 pub(crate) struct ChangeIncident {
     pub cluster: ClusterName,
     /// A case belongs to it if its own keys share one with these.
-    keys: BTreeSet<String>,
+    pub keys: BTreeSet<String>,
     opened_at: Timestamp,
     /// The highest so far, and when it last rose.
     severity: Severity,
@@ -147,12 +147,13 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine> Agent<B
         cases.filter(move |case| case.shown_id() == id)
     }
 
-    /// Returns the id of the case that has proposed the entry. A proposal names the incident that
-    /// people see.
+    /// Returns the id of the case that has proposed the entry, or of an open one that shares it. A
+    /// proposal names the incident that people see.
     pub(super) fn proposer_of(&self, entry: &LedgerEntry) -> IncidentId {
         let named = &entry.proposal.incident;
         let has_entry = |case: &&IncidentCase| case.entry.as_ref() == Some(&entry.id);
-        let case = self.cases.get(named).filter(has_entry);
+        let sharer = self.cases_of_plan(&entry.id).first().copied();
+        let case = sharer.or_else(|| self.cases.get(named).filter(has_entry));
         let case = case.or_else(|| self.cases.values().find(has_entry));
         case.map_or(named, |case| &case.incident.id).clone()
     }

@@ -9,14 +9,14 @@ use picket_core::ports::{Bus, Coordinator, DiagnosticEngine, PortResult, SafetyP
 use picket_core::time::Timestamp;
 
 impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine> Agent<B, C, D, P> {
-    /// Publishes the incidents of which the observer has news, and withdraws their outdated reverts.
+    /// Publishes the incidents of which the observer has news, and withdraws their outdated offers.
     pub(crate) async fn follow_suspects(
         &mut self,
         cluster: &ClusterName,
         view: &ClusterView,
         now: Timestamp,
     ) -> PortResult<()> {
-        let mut changed = Vec::new();
+        let (mut changed, mut outdated) = (Vec::new(), Vec::new());
         for (id, case) in &mut self.cases {
             if case.is_open() && case.incident.service.cluster == *cluster {
                 let own = view
@@ -40,23 +40,28 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine> Agent<B
                 }
                 let has_news = case.follow_observer(|service| view.readings(service), now);
                 if has_new_suspects || has_news {
-                    let outdated = case.outdated_revert().filter(|_| has_new_suspects);
-                    changed.push((id.clone(), outdated.cloned()));
+                    let entry = case
+                        .outdated_revert()
+                        .or_else(|| case.guess_before_restore());
+                    outdated.extend(entry.filter(|_| has_new_suspects).cloned());
+                    changed.push(id.clone());
                 }
             }
         }
         self.unite_cases(cluster);
+        self.wake_for_plans(now);
+        outdated.extend(self.outdated_plans(cluster, view));
         let mut result = Ok(());
-        for (id, outdated) in changed {
+        for id in changed {
             result = result.and(self.publish_case(&id).await);
-            if let Some(entry) = outdated {
-                let command = Command::Withdraw {
-                    entry: entry.clone(),
-                    actuator_epoch: 0,
-                    why: "the object has changed again, or another change fits better".to_owned(),
-                };
-                result = result.and(self.update_entry(&entry, command, now).await);
-            }
+        }
+        for entry in outdated {
+            let command = Command::Withdraw {
+                entry: entry.clone(),
+                actuator_epoch: 0,
+                why: "the object has changed again, or another change fits better".to_owned(),
+            };
+            result = result.and(self.update_entry(&entry, command, now).await);
         }
         result
     }

@@ -126,6 +126,7 @@ impl IncidentCase {
         self.blockage.asked_at = self.blockage.asked_at.max(Some(at));
         if is_new && matches!(self.stage, CaseStage::Done | CaseStage::Diagnose) {
             self.not_possible.clear();
+            self.restoring.start_over();
             self.attempts = 0;
             self.resume(now, now);
         }

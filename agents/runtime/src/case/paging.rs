@@ -179,7 +179,10 @@ impl IncidentCase {
             .diagnosis
             .as_ref()
             .and_then(|found| found.verdict.remedy());
-        let target = remedy.map_or(&self.incident.service, |(_, action)| &action.service);
+        // The routes of a plan's request are those of the workload for which it was proposed.
+        let action = self.restore_entry().map(|plan| plan.work.action());
+        let action = action.or(remedy.map(|(_, action)| action));
+        let target = action.map_or(&self.incident.service, |action| &action.service);
         let sources = record.sources();
         let incident = record.incident;
         ProblemPage {

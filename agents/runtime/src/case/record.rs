@@ -1,6 +1,7 @@
 //! Writes the record of a case that goes on the bus.
 
 use super::IncidentCase;
+use crate::restores::is_restore;
 use picket_core::action::Action;
 use picket_core::case_decision::CaseDecision;
 use picket_core::decided::{Decided, Question};
@@ -25,8 +26,11 @@ impl IncidentCase {
         });
         diagnosis.evidence.extend(history);
         let remedy = diagnosis.verdict.remedy().map(|(_, action)| action);
+        let is_done = |(own, done): (&Action, &Action)| {
+            own.remediation == done.remediation && (own.service == done.service || is_restore(own))
+        };
         diagnosis.details.was_carried_out |=
-            remedy.is_some() && remedy == self.carried_out.as_ref();
+            remedy.zip(self.carried_out.as_ref()).is_some_and(is_done);
         diagnosis.details.awaits_model = self.awaits_model();
         diagnosis.details.failed_repairs = self.useless.iter().map(Action::kind).collect();
         diagnosis.details.blocker = self.blocker().filter(|_| self.request_decision().is_none());

@@ -28,6 +28,7 @@ impl IncidentCase {
             trouble.since = now;
         }
         self.suspicion.changes.clear();
+        self.restoring.start_over();
         self.forget_deny_rules();
         self.hide_request();
         // The symptoms had gone, so these are no remains of the fault that a request repaired.

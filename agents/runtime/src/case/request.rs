@@ -2,6 +2,7 @@
 //! case's entry nor confirms its diagnosis.
 
 use super::IncidentCase;
+use super::decision::with_steps;
 use picket_core::action::RemediationKind;
 use picket_core::case_decision::CaseDecision;
 use picket_core::coordination::LedgerEntry;
@@ -38,8 +39,8 @@ pub(crate) fn describe_request(entry: &LedgerEntry) -> String {
         .map(|outcome| outcome.why().to_owned());
     let why = why
         .or_else(|| entry.why_not_done())
-        .or_else(|| entry.why_waiting())
-        .map(|why| format!(" ({why})"));
+        .or_else(|| entry.why_waiting());
+    let why = with_steps(why, entry).map(|why| format!(" ({why})"));
     let who = if entry.proposal.is_suggested() {
         "a model suggested"
     } else {
@@ -81,7 +82,9 @@ impl IncidentCase {
         if (entry.helped() == Some(false) || entry.state == EntryState::RolledBack)
             && matches!(
                 action.kind(),
-                RemediationKind::RolloutRestart | RemediationKind::Rollback
+                RemediationKind::RolloutRestart
+                    | RemediationKind::Rollback
+                    | RemediationKind::Change
             )
             && !self.useless.contains(action)
         {

@@ -1,4 +1,4 @@
-//! A case as one of several that a change has caused. Each is diagnosed and repaired on its own, and
+//! A case as one of several that a change has caused. Each is diagnosed on its own, and
 //! one record and one page stand for them all.
 
 use super::{CaseStage, IncidentCase};
@@ -64,6 +64,7 @@ impl IncidentCase {
         let is_first = self.united_in.is_none();
         let has_gone_wrong = self.has_action_gone_wrong() && self.due_page().is_some();
         let is_busy = self.has_action_in_flight();
+        let remedy = self.diagnosis.as_ref().and_then(|it| it.verdict.remedy());
         let urgency = (
             self.is_open(),
             self.incident.merged_into.is_none(),
@@ -71,6 +72,8 @@ impl IncidentCase {
             has_gone_wrong.then_some(self.paging.action_since),
             self.stage != CaseStage::Helped,
             self.diagnosis.is_some(),
+            // A case can share a plan before its own diagnosis names one.
+            self.restore_entry().is_none() || remedy.is_some(),
             // The model judges the repair that the record shows.
             self.awaits_model(),
         );

@@ -6,6 +6,8 @@ use crate::rollouts::unreported_rollout;
 use picket_core::advice::WorkloadAdvice;
 use picket_core::agent_notes::{AgentNotes, as_facts};
 use picket_core::calibration::Reliability;
+use picket_core::change::Suspect;
+use picket_core::cluster_problem::SuspectedFailure;
 use picket_core::evidence::Evidence;
 use picket_core::harm::BACKLOG_GROWING;
 use picket_core::ids::ServiceId;
@@ -41,6 +43,36 @@ impl ClusterView {
             changes.extend(rollout.filter(|rollout| rollout.at >= since));
         }
         changes
+    }
+
+    /// Returns the workloads of this one's namespace.
+    pub(crate) fn readings_beside(
+        &self,
+        workload: &ServiceId,
+    ) -> impl Iterator<Item = (&ServiceId, &Readings)> + use<'_> {
+        let namespace = workload.namespace.clone();
+        let all = self.facts_cache.readings.iter();
+        all.filter(move |(other, _)| other.namespace == namespace)
+    }
+
+    /// Adds what the costs of a restore depend on, for those of its workloads that the incident lacks.
+    pub(crate) fn add_restored_workloads(
+        &self,
+        failure: &SuspectedFailure,
+        context: &mut DiagnosisContext,
+    ) {
+        let best = failure.suspects.first().into_iter();
+        let steps = best.flat_map(Suspect::restore_steps);
+        for workload in steps.filter_map(|step| step.workload(&self.cluster)) {
+            let wiring = self.readings(&workload).and_then(|it| it.wiring.clone());
+            context
+                .readings
+                .entry(workload)
+                .or_insert_with(|| Readings {
+                    wiring,
+                    ..Readings::default()
+                });
+        }
     }
 
     /// Returns the services that depend on `service`, with their distance.

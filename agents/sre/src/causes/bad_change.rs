@@ -3,7 +3,8 @@
 use picket_agent_runtime::causes::DiagnosticSign::Own;
 use picket_agent_runtime::causes::{
     CauseProfile, DECISIVE_WEIGHT, DiagnosticSignEvaluator, Observation, RemedyTarget,
-    STRONG_WEIGHT, WaitInputs, ZERO_WEIGHT, is_release, rollback_remediation, sign_weights,
+    STRONG_WEIGHT, WaitInputs, ZERO_WEIGHT, is_release, reason_to_leave_mild_harm,
+    reason_to_wait_for_recovery, rollback_remediation, sign_weights,
 };
 use picket_core::action::{Remediation, RemediationKind};
 use picket_core::anomaly::{Anomaly, Symptom};
@@ -36,10 +37,14 @@ pub(super) const CAUSE: CauseProfile = CauseProfile {
     key: &[&[Own(observe_change)]],
     excludes_others: true,
     is_conclusive,
-    remedies: &[RemediationKind::RevertChange, RemediationKind::Rollback],
+    remedies: &[
+        RemediationKind::RevertChange,
+        RemediationKind::Rollback,
+        RemediationKind::Change,
+    ],
     size: way_back,
     left_to_person,
-    waits: &[reason_to_wait_for_release],
+    waits: &[reason_to_wait_for_release, reason_to_wait_for_new_pods],
     ..CauseProfile::new(BAD_CHANGE, "a harmful change of an object")
 };
 
@@ -92,10 +97,22 @@ fn explaining_change<'a>(
         .then_some((failure, best))
 }
 
+const fn is_restore(suspect: &Suspect) -> bool {
+    matches!(suspect.way_back, WayBack::Restore(_))
+}
+
+/// Such a release may do no harm, or harm that passes, so its restore is as patient as a rollback.
+fn restores_unproven_release(suspect: &Suspect) -> bool {
+    is_restore(suspect) && is_release(suspect) && !suspect.is_certain
+}
+
 fn is_conclusive(signs: &DiagnosticSignEvaluator<'_>) -> bool {
-    explaining_change(signs).is_some_and(|(_, best)| {
-        let has_way_back = matches!(best.way_back, WayBack::Revert(_) | WayBack::OwnRemedy);
-        best.repeated_by.is_some() || (best.is_certain && has_way_back)
+    explaining_change(signs).is_some_and(|(failure, best)| {
+        // The causes of a release see the same change, and a rollback would not take all of it back.
+        let needs_restore = is_restore(best) && !best.is_hinted && failure.rival().is_none();
+        best.repeated_by.is_some()
+            || (best.is_certain && best.way_back.is_action())
+            || needs_restore
     })
 }
 
@@ -133,6 +150,10 @@ fn way_back(target: RemedyTarget<'_>) -> Option<Remediation> {
         let revert = revert.clone();
         return Some(Remediation::RevertChange { revert });
     }
+    if let WayBack::Restore(steps) = &best.way_back {
+        let steps = steps.clone();
+        return Some(Remediation::Change { steps });
+    }
     // If another release followed, the previous revision has the harmful change too.
     let before = best.change.at.plus_ms(-REVISION_SKEW_MS);
     let mut revisions = readings.circumstances.history.restorable();
@@ -143,7 +164,11 @@ fn way_back(target: RemedyTarget<'_>) -> Option<Remediation> {
     to_earlier.or_else(|| rollback_remediation(readings))
 }
 
-fn left_to_person(service: &ServiceId, _: &Incident, context: &DiagnosisContext) -> Option<String> {
+fn left_to_person(
+    service: &ServiceId,
+    incident: &Incident,
+    context: &DiagnosisContext,
+) -> Option<String> {
     let (failure, best) = best_suspect(context.readings.get(service)?)?;
     if let Some(actor) = &best.repeated_by {
         return Some(format!(
@@ -156,8 +181,11 @@ fn left_to_person(service: &ServiceId, _: &Incident, context: &DiagnosisContext)
             "another change fits too ({rival:.QUOTE_CHARS_MAX$})"
         ));
     }
+    if restores_unproven_release(best) {
+        return reason_to_leave_mild_harm(service, incident, context);
+    }
     Some(match &best.way_back {
-        WayBack::Revert(_) | WayBack::OwnRemedy => return None,
+        WayBack::Revert(_) | WayBack::Restore(_) | WayBack::OwnRemedy => return None,
         WayBack::Command(command) if command.len() <= QUOTE_CHARS_MAX => {
             format!("a person must take it back with `{command}`")
         }
@@ -183,4 +211,9 @@ fn reason_to_wait_for_release(inputs: WaitInputs<'_>) -> Option<String> {
         && best.repeated_by.is_none()
         && inputs.context.now.since_ms(since) < RELEASE_GRACE_MS)
         .then(|| format!("the rollout of {} may settle", best.workload.name))
+}
+
+fn reason_to_wait_for_new_pods(inputs: WaitInputs<'_>) -> Option<String> {
+    let (_, best) = inputs.context.readings.values().find_map(best_suspect)?;
+    restores_unproven_release(best).then(|| reason_to_wait_for_recovery(inputs))?
 }

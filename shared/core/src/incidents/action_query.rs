@@ -22,6 +22,8 @@ pub enum WantedAction {
     Scale {
         replicas: Option<u32>,
     },
+    /// Returns to the last good state. Only a person may ask for it.
+    Restore,
     /// This and the following are for suggestions. `change` is a [`Revert::number`].
     Revert {
         change: u32,
@@ -53,7 +55,8 @@ pub struct ActionQuery {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ActionReview {
     pub action: Action,
-    /// Empty for a restart, and for a rollback whose fields Picket does not know.
+    /// Empty for a restart, for a rollback whose fields Picket does not know, and for an action that
+    /// names its own edits.
     pub changes: Vec<FieldChange>,
     /// Clauses, the strongest first.
     pub objections: Vec<String>,
@@ -84,7 +87,8 @@ impl ActionQuery {
     #[must_use]
     pub fn is_answered_by(&self, action: &Action) -> bool {
         let is_same = match (self.wanted, &action.remediation) {
-            (WantedAction::Restart, Remediation::RolloutRestart) => true,
+            (WantedAction::Restart, Remediation::RolloutRestart)
+            | (WantedAction::Restore, Remediation::Change { .. }) => true,
             (
                 WantedAction::Rollback { to_revision: asked },
                 Remediation::Rollback { to_revision },

@@ -79,13 +79,14 @@ impl Investigation {
 /// Returns true if two actions differ at most in an amount.
 #[must_use]
 pub fn is_same_step(a: &Action, b: &Action) -> bool {
-    a.service == b.service
-        && match a.remediation {
-            Remediation::Rollback { .. } | Remediation::RevertChange { .. } => {
-                a.remediation == b.remediation
-            }
-            _ => a.kind() == b.kind(),
+    match a.remediation {
+        // Each workload of a plan may stand for it.
+        Remediation::Change { .. } => {
+            a.service.cluster == b.service.cluster && a.remediation == b.remediation
         }
+        Remediation::Rollback { .. } | Remediation::RevertChange { .. } => a == b,
+        _ => a.service == b.service && a.kind() == b.kind(),
+    }
 }
 
 /// One call of a tool.

@@ -21,7 +21,7 @@ pub use outbox::{Notice, Outbox};
 pub use page_url::PageUrlSender;
 pub use published::PublishedPages;
 pub use quiet::{Effort, Quiet, Situation, Stake, why_quiet};
-pub use same_change::{keys_of_helm_upgrade, keys_of_write};
+pub use same_change::{ONE_GO_MS, keys_of_helm_upgrade, keys_of_write};
 pub use trouble::{Sign, Trouble};
 pub use tuning::{Replayed, Tuning};
 

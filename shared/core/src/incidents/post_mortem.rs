@@ -29,6 +29,17 @@ pub struct PostMortem {
     pub failures_in_a_row: u32,
 }
 
+impl RemediationKind {
+    /// Names a remedy in a sentence about its result, where `change` would read as its cause.
+    #[must_use]
+    pub const fn noun(self) -> &'static str {
+        match self {
+            Self::Change => "restore",
+            other => other.as_str(),
+        }
+    }
+}
+
 impl PostMortem {
     /// Prefix of the topics of all post-mortems.
     pub const TOPIC_PREFIX: &'static str = topics::POST_MORTEM.prefix;

@@ -111,7 +111,7 @@ fn describe(
         lines.push(format!(
             "Action at {}: {} on {}, {state}{}",
             one.made_at.to_rfc3339(),
-            variant_name(&action.kind()),
+            action.kind().noun(),
             action.service,
             outcome.unwrap_or_default()
         ));
@@ -159,7 +159,7 @@ fn describe(
     let evidence = record.diagnosis.iter().flat_map(|one| &one.evidence);
     lines.extend(evidence.map(|one| format!("Evidence: {}", one.text)));
     let details = record.details();
-    let failed = details.failed_repairs.iter().map(variant_name);
+    let failed = details.failed_repairs.iter().map(|kind| kind.noun());
     lines.extend(failed.map(|kind| format!("Tried without effect: {kind}")));
     let error = details.new_error.iter();
     lines.extend(error.map(|(service, text)| format!("New error of {service}: {text}")));

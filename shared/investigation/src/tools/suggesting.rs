@@ -1,11 +1,11 @@
 //! Lists the possible actions, sends a suggestion, and shows what has become of it.
 
-use super::review::{parse, review};
+use super::review::{ACTIONS, parse, review};
 use super::services::Services;
 use super::{Call, POLL_INTERVAL, workload};
 use crate::{Brief, Ledger, Scope, Sources, ToolError, ToolOutput};
 use picket_core::action_query::{ActionReview, WantedAction};
-use picket_core::change::WayBack;
+use picket_core::change::{WayBack, without_hashes};
 use picket_core::coordination::{Answer, LedgerEntry};
 use picket_core::ids::{EntryId, ServiceId};
 use picket_core::investigation::{Conclusion, NamedAction};
@@ -15,7 +15,7 @@ use picket_core::model_text;
 use picket_core::ports::PortError;
 use picket_core::requested::ActionRequest;
 use picket_core::suggested::{MODEL_REASON_CHARS_MAX, SuggestionRequest};
-use picket_core::words::describe_state;
+use picket_core::words::{ObjectDiff, describe_state};
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -62,29 +62,9 @@ pub(super) async fn list_actions(call: &Call<'_>) -> Result<ToolOutput, ToolErro
         services.add_workloads(call).await?;
     }
     let known = workload::read(call, &service).await?;
-    let mut options = vec![
-        ("restart".to_owned(), &service, WantedAction::Restart),
-        (
-            "rollback".to_owned(),
-            &service,
-            WantedAction::Rollback { to_revision: None },
-        ),
-        (
-            "add_replicas".to_owned(),
-            &service,
-            WantedAction::Scale { replicas: None },
-        ),
-        (
-            "raise_memory_limit".to_owned(),
-            &service,
-            WantedAction::MemoryLimit { bytes: None },
-        ),
-        (
-            "raise_cpu_request".to_owned(),
-            &service,
-            WantedAction::CpuRequest { millicores: None },
-        ),
-    ];
+    // A revert has no value that Picket would choose, so each gets a line of its own.
+    let with_default = |name: &&str| Some(((*name).to_owned(), &service, parse(name, None).ok()?));
+    let mut options: Vec<_> = ACTIONS.iter().filter_map(with_default).collect();
     for suspect in workload::visible_suspects(call, &known) {
         if let WayBack::Revert(revert) = &suspect.way_back {
             let (change, target) = (revert.number(), &suspect.workload);
@@ -303,13 +283,14 @@ pub(super) async fn show_result(call: &Call<'_>) -> Result<ToolOutput, ToolError
     );
     lines.extend(entry.why_not_done().map(|why| format!("Not done: {why}")));
     lines.extend(entry.why_waiting().map(|why| format!("It waits: {why}")));
+    lines.extend(ObjectDiff::progress(&entry).map(|steps| format!("Steps: {steps}")));
     if let Some(preview) = &entry.preview {
         lines.extend(
             preview
                 .note
                 .lines()
                 .chain(preview.diff.lines())
-                .map(str::to_owned),
+                .map(without_hashes),
         );
     }
     let mask = Services::of_graph(call).await?.mask_around(&action.service);

@@ -190,6 +190,7 @@ pub(super) async fn show_release(call: &Call<'_>) -> Result<ToolOutput, ToolErro
                 suspect.workload,
                 revert.number()
             ),
+            WayBack::Restore(_) => format!("Picket's rules offer to {}", suspect.restore_clause()),
             WayBack::OwnRemedy => format!(
                 "a rollback or scaling of {} takes it back",
                 suspect.workload

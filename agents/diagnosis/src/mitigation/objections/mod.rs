@@ -8,7 +8,9 @@ mod waits;
 
 use super::candidates::{Candidate, Ground};
 use super::facts::Facts;
-use crate::circumstances::{is_protected, reason_to_wait, unsupported_workload_kind_reason};
+use crate::circumstances::{
+    is_protected, reason_to_wait, step_on_template, unsupported_workload_kind_reason,
+};
 use crate::experience::repeated_failure;
 use picket_core::action::RemediationKind as Kind;
 use picket_core::anomaly::Symptom;
@@ -77,10 +79,13 @@ const OF_NEW_PODS: Table = &[(Force::Veto, rules![dependency_failed_first])];
 
 /// Returns the strongest first, and otherwise in the order of the rules.
 pub(crate) fn objections_to(candidate: &Candidate, facts: &Facts<'_>) -> Vec<Objection> {
-    let own: &[Table] = match candidate.action.kind() {
+    const OF_RELEASE: &[Table] = &[OF_NEW_PODS, rollback::CLEAR_THE_RELEASE, rollback::RULES];
+    let action = &candidate.action;
+    let own: &[Table] = match action.kind() {
         Kind::RolloutRestart if is_leaking(facts, candidate) => &[restart::ALWAYS],
         Kind::RolloutRestart => &[OF_NEW_PODS, restart::UNLESS_LEAKING, restart::ALWAYS],
-        Kind::Rollback => &[OF_NEW_PODS, rollback::CLEAR_THE_RELEASE, rollback::RULES],
+        Kind::Rollback => OF_RELEASE,
+        Kind::Change if step_on_template(action, &action.service).is_some() => OF_RELEASE,
         Kind::Scale | Kind::SetReplicaBounds => &[capacity::RULES],
         _ => &[],
     };
@@ -154,7 +159,7 @@ fn suspect_explains_it(facts: &Facts<'_>, candidate: &Candidate) -> Option<Strin
     }
     let is_better = match best.way_back {
         _ if failure.rival().is_some() => context.mitigations.tried.is_empty(),
-        WayBack::Revert(_) | WayBack::OwnRemedy => false,
+        WayBack::Revert(_) | WayBack::Restore(_) | WayBack::OwnRemedy => false,
         // The template is not what has changed.
         _ if action.kind() == Kind::Rollback && action.service == best.workload => true,
         _ => match candidate.ground {
@@ -182,11 +187,12 @@ fn sibling_stands_out(facts: &Facts<'_>, candidate: &Candidate) -> Option<String
 fn dependency_failed_first(facts: &Facts<'_>, candidate: &Candidate) -> Option<String> {
     let (scene, caller) = (facts.scene, &candidate.action.service);
     // One bad image can stop a caller and its dependency together. Then each needs its rollback.
-    let own_fault = facts
-        .release(caller)
-        .filter(|release| release.came_with_harm && rollback::pods_fail(facts, candidate));
-    let latest = match own_fault {
-        Some(release) => release.at.plus_ms(-READINESS_LAG_MS),
+    let release = facts.release(caller).filter(|it| it.came_with_harm);
+    // A workload that was applied again has no earlier revision that would date its release.
+    let restored = step_on_template(&candidate.action, caller).map(|step| step.good_until);
+    let released_at = release.map(|release| release.at).or(restored);
+    let latest = match released_at.filter(|_| rollback::pods_fail(facts, candidate)) {
+        Some(at) => at.plus_ms(-READINESS_LAG_MS),
         None => facts.harm.since.plus_ms(facts.blur_ms + READINESS_LAG_MS),
     };
     let in_time = facts.harm.since.plus_ms(-OUTAGE_LEAD_MS_MAX)..=latest;
@@ -206,6 +212,8 @@ fn dependency_failed_first(facts: &Facts<'_>, candidate: &Candidate) -> Option<S
         callees.insert(root.clone());
         calls = "may call";
     }
+    let repaired = candidate.action.workloads();
+    callees.retain(|callee| callee == caller || !repaired.contains(callee));
     let callee = callees.into_iter().find(failed_first)?;
     Some(format!(
         "{}, which it {calls}, failed first and is still down",

@@ -1,7 +1,8 @@
-//! What speaks against a rollback.
+//! What speaks against a rollback, or against the restore of a pod template.
 
 use super::Force::{Advice, Doubt, Veto};
 use super::{Candidate, Facts, Ground, Table, is_catalogued, lies_outside};
+use crate::circumstances::rollback_risks;
 use crate::mitigation::facts::describe_trouble;
 use crate::self_healing::{
     error_and_latency_flags, has_lasting_severe_harm, impact_shares_and_recovery_thresholds,
@@ -216,7 +217,7 @@ fn trend_is_unknown(facts: &Facts<'_>, candidate: &Candidate) -> Option<String> 
 fn data_is_migrated(facts: &Facts<'_>, Candidate { action, .. }: &Candidate) -> Option<String> {
     let (scene, one) = (facts.scene, &action.service);
     damage(action, scene.context.facts.as_ref()?.services.get(one)?)?;
-    let risks = RollbackRisk::find_for_action(action, scene.readings(one));
+    let risks = rollback_risks(action, scene.readings(one));
     let job = risks.into_iter().find_map(|risk| match risk {
         RollbackRisk::Job { name } => Some(name),
         _ => None,

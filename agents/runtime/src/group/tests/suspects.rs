@@ -161,6 +161,7 @@ fn edit_of(kind: &str, path: &[&str], is_certain: bool) -> Suspect {
         is_certain,
         is_hinted: false,
         repeated_by: None,
+        same_as_restore: Vec::new(),
         also_changes: Vec::new(),
     }
 }

@@ -11,7 +11,7 @@ use crate::incident_record::IncidentRecord;
 use crate::time::Timestamp;
 
 /// Writes that are this close always share a key, and those that are twice as far apart never do.
-const ONE_GO_MS: i64 = 30_000;
+pub const ONE_GO_MS: i64 = 30_000;
 /// The same for a release, which may wait for a hook or for one workload before it writes the next.
 const ONE_RELEASE_MS: i64 = 5 * 60_000;
 /// A record lists this many other workloads, each with a suspect of at most this size. That is less
@@ -110,7 +110,8 @@ impl Suspect {
 
     fn shortened(&self) -> Self {
         let mut short = self.clone();
-        if serde_json::to_vec(self).is_ok_and(|bytes| bytes.len() > PART_BYTES_MAX) {
+        short.same_as_restore.clear();
+        if serde_json::to_vec(&short).is_ok_and(|bytes| bytes.len() > PART_BYTES_MAX) {
             short.change.fields.clear();
             short.also_changes.clear();
             short.way_back = WayBack::Unknown("the change is too large to show here".to_owned());

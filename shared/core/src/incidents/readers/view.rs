@@ -3,7 +3,7 @@
 use super::{Reader, suspected_teams};
 use crate::anomaly::Anomaly;
 use crate::case_decision::CaseDecision;
-use crate::change::Suspect;
+use crate::change::{Suspect, WayBack};
 use crate::diagnosis::Diagnosis;
 use crate::ids::ServiceId;
 use crate::incident::Incident;
@@ -208,6 +208,11 @@ impl<'a> View<'a> {
         let reads_workload = self.reads(&suspect.workload);
         if !reads_workload {
             shown.workload = owner;
+            // The steps have the values of that workload's own objects.
+            shown.same_as_restore.clear();
+            if matches!(shown.way_back, WayBack::Restore(_)) {
+                shown.way_back = WayBack::Unknown(super::diagnosis::WITHHELD.to_owned());
+            }
         }
         if !(reads_workload && (is_failing || self.reads(&self.whole.incident.service))) {
             "It fits the failure of another team's workload".clone_into(&mut shown.why);

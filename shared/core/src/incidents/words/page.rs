@@ -11,12 +11,14 @@ use crate::cause::Cause;
 use crate::change::{FieldChange, WayBack};
 use crate::cluster_problem::is_about_unreached_pods;
 use crate::diagnosis::Verdict;
+use crate::ids::EntryId;
 use crate::incident_record::IncidentRecord;
 use crate::ledger::EntryState;
 use crate::redact::Redacted;
 use crate::revert::BAD_CHANGE;
 use crate::severity::Severity;
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeSet;
 use std::fmt::Display;
 
 /// A page lists this many other workloads.
@@ -65,7 +67,7 @@ impl PageLines {
         let mut lines = Self {
             what: clip(&reading.capitalise(&title), TITLE_BYTES_MAX),
             why: reading.why(&title, sentences, upgrade.is_some()),
-            also: other_broken_workloads(record),
+            also: other_broken_workloads(record, repair.as_ref().and(record.entry.as_ref())),
             runbook: reading.runbook_link().unwrap_or_default().to_owned(),
             ..Self::default()
         };
@@ -248,8 +250,10 @@ impl PageLines {
     }
 }
 
-/// Lists the other workloads that the change still breaks, those with an offer first.
-fn other_broken_workloads(record: &IncidentRecord) -> Vec<String> {
+/// Lists the other workloads that the change still breaks, those with an offer first. Each command
+/// appears once, and the page's next step has that for the entry `shown`.
+fn other_broken_workloads(record: &IncidentRecord, shown: Option<&EntryId>) -> Vec<String> {
+    let mut told: BTreeSet<_> = shown.into_iter().collect();
     let all = record.details().same_change.iter();
     let mut others: Vec<_> = all.filter(|broken| !broken.is_over).collect();
     others.sort_by_key(|broken| (broken.offer.is_none(), &broken.workload));
@@ -257,7 +261,10 @@ fn other_broken_workloads(record: &IncidentRecord) -> Vec<String> {
         .iter()
         .take(ALSO_MAX)
         .map(|broken| match &broken.offer {
-            Some(entry) => format!("{}: picket approve {entry}", broken.workload),
+            Some(entry) if told.insert(entry) => {
+                format!("{}: picket approve {entry}", broken.workload)
+            }
+            Some(entry) => format!("{entry} also restores {}", broken.workload),
             None => format!("{} is hit by the same change", broken.workload),
         })
         .collect();

@@ -1,5 +1,7 @@
 //! A script gives several workloads the same bad release.
 
+mod restores;
+
 use super::*;
 use picket_core::coordination::LedgerEntry;
 use picket_core::ledger::EntryState;
@@ -22,7 +24,10 @@ fn keeping() -> ScriptedCoordinator {
             Ok(Answer::Decided { entry, decision })
         }
         Command::Withdraw { entry, .. } => {
-            ledger.update(&entry, |held| held.state = EntryState::Cancelled);
+            ledger.update(&entry, |held| {
+                held.state = EntryState::Cancelled;
+                held.violations = vec![Violation::new(LimitRule::NotNeeded, None, "withdrawn")];
+            });
             Ok(Answer::Done)
         }
         Command::Refresh { entry, .. } => {
