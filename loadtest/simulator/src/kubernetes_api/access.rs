@@ -14,6 +14,8 @@ const RBAC_YAML: &str = concat!(
     include_str!("../../../../deploy/helm/picket/manifests/quarantine.yaml"),
     "\n---\n",
     include_str!("../../../../deploy/helm/picket/manifests/config-maps.yaml"),
+    "\n---\n",
+    include_str!("../../../../deploy/helm/picket/manifests/changer.yaml"),
 );
 
 /// Panics if the embedded file is invalid, which every test would reveal.

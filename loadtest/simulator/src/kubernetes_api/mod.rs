@@ -25,6 +25,9 @@ mod validation;
 mod watch;
 
 #[cfg(test)]
+#[path = "../../../../shared/core/src/actions/bounds/cases.rs"]
+mod bounds_cases;
+#[cfg(test)]
 mod tests;
 
 pub use access::ApiTokens;

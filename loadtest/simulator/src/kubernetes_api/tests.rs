@@ -1,5 +1,6 @@
 //! Tests the server with a real Kubernetes client.
 
+mod changer;
 mod errors;
 mod fences;
 mod reads;
@@ -71,6 +72,7 @@ fn fixture() -> Fixture {
 #[derive(Debug)]
 struct Call {
     token: &'static str,
+    impersonates: bool,
     method: &'static str,
     path: String,
     content_type: &'static str,
@@ -81,6 +83,7 @@ impl Call {
     fn new(method: &'static str, path: &str, body: &Value) -> Self {
         Self {
             token: "admin",
+            impersonates: false,
             method,
             path: path.to_owned(),
             content_type: JSON,
@@ -142,6 +145,9 @@ impl Fixture {
             .header("content-type", call.content_type);
         if !call.token.is_empty() {
             request = request.header("authorization", format!("Bearer {}", call.token));
+        }
+        if call.impersonates {
+            request = request.header("impersonate-user", changer::USER);
         }
         let body = match &call.body {
             Value::Null => Vec::new(),

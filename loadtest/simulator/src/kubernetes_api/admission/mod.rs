@@ -1,6 +1,6 @@
-//! Enforces the policies in `deploy/kubernetes/admission.yaml`, so that simulated and real clusters
-//! have the same protection. A real server reads the cluster's fence from a cache that can
-//! lag. This one reads the current state.
+//! Enforces the policies in `deploy/kubernetes/admission.yaml` and `changer.yaml`, so that
+//! simulated and real clusters have the same protection. A real server reads the cluster's fence
+//! from a cache that can lag. This one reads the current state.
 
 mod policy;
 
@@ -10,8 +10,11 @@ use policy::Policy;
 use serde_json::{Value, json};
 use std::sync::LazyLock;
 
-const ADMISSION_YAML: &str =
-    include_str!("../../../../../deploy/helm/picket/manifests/admission.yaml");
+const ADMISSION_YAML: &str = concat!(
+    include_str!("../../../../../deploy/helm/picket/manifests/admission.yaml"),
+    "\n---\n",
+    include_str!("../../../../../deploy/helm/picket/manifests/changer.yaml"),
+);
 
 /// Panics if the embedded file is invalid, which every test would reveal.
 static POLICIES: LazyLock<Vec<Policy>> = LazyLock::new(|| {

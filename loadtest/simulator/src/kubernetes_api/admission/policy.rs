@@ -213,7 +213,13 @@ mod tests {
             .collect();
         assert_eq!(
             names,
-            ["picket-fence", "picket-stale-token", "picket-revert"]
+            [
+                "picket-fence",
+                "picket-stale-token",
+                "picket-revert",
+                "picket-changer",
+                "picket-changer-fence"
+            ]
         );
     }
 
