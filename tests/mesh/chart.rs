@@ -253,6 +253,55 @@ fn roles_grant_the_requests_of_picket_and_writing_is_explicit() {
 
 #[test]
 #[ignore = "needs helm"]
+fn account_for_restores_comes_only_with_its_policies() {
+    let (writes, on) = ("--set=writes.enabled=true", "--set=changer.enabled=true");
+    let has_trace = |objects: &[Value]| {
+        let mut names = objects
+            .iter()
+            .map(|one| one["metadata"]["name"].to_string());
+        names.any(|name| name.contains("changer") || name.contains("observer-fence"))
+    };
+    // Without the cluster, the chart cannot tell an installation from an upgrade.
+    for values in [&[on][..], &[writes], &[writes, "--is-upgrade"]] {
+        assert!(!has_trace(&render(values)), "{values:?}");
+    }
+    let shipped = include_str!("../../deploy/helm/picket/manifests/changer.yaml");
+    let mut expected = permissions(&serde_saphyr::from_multiple::<Value>(shipped).unwrap());
+    expected.extend(permissions(&render(JOINED)));
+    assert_eq!(permissions(&render(&[JOINED, &[on]].concat())), expected);
+
+    let places = "--set=cluster.namespaces={shop,lab},config.history.config_map_namespaces={shop}";
+    let objects = render(&[writes, on, places, FLOWS]);
+    for (role, namespaces) in [
+        ("changer", &["lab", "shop"][..]),
+        ("changer-config-maps", &["shop"][..]),
+        ("changer-trial", &["tools"][..]),
+        ("actuator-changer", &["tools"][..]),
+        ("observer-fence", &["tools"][..]),
+    ] {
+        let name = format!("ops-picket-tools-{role}");
+        let bindings = objects.iter().filter(|one| one["roleRef"]["name"] == name);
+        let bound = bindings.map(|one| one["metadata"]["namespace"].as_str().unwrap());
+        let bound: BTreeSet<_> = bound.collect();
+        assert_eq!(Vec::from_iter(bound), namespaces, "{role}");
+    }
+    let text = json!(objects).to_string();
+    let user = "username == 'system:serviceaccount:tools:ops-picket-changer'";
+    assert_eq!(text.matches(user).count(), 2);
+    assert_eq!(
+        text.matches(r#""resourceNames":["ops-picket-changer"]"#)
+            .count(),
+        2
+    );
+    assert!(text.contains("request.namespace in ['tools', 'tools-flows']"));
+    let fences = objects
+        .iter()
+        .filter_map(|one| one["spec"]["paramRef"]["name"].as_str());
+    assert_eq!(fences.collect::<Vec<_>>(), ["ops-picket-actuator-fence"; 2]);
+}
+
+#[test]
+#[ignore = "needs helm"]
 fn pods_are_restricted_and_picket_accepts_their_arguments_and_configuration() {
     let folder = Launcher::default();
     for objects in VARIANTS.map(render) {

@@ -274,7 +274,8 @@ fn many_workloads_give_one_entry_for_each_check_in_linear_time() {
 #[ignore = "needs helm"]
 fn picket_s_own_chart_has_no_high_finding() {
     let folder = folder();
-    let values = "--set=image.repository=picket,writes.enabled=true,quarantine.enabled=true";
+    let values = "--set=image.repository=picket,writes.enabled=true,quarantine.enabled=true,\
+                  changer.enabled=true,config.history.config_map_namespaces={shop}";
     let mut template = helm(&["template", "ops", "deploy/helm/picket", "--namespace=tools"]);
     folder.write("web app.yaml", template.arg(values).succeeds());
     let output = scan(&folder, "- --fail-on high").succeeds();

@@ -122,7 +122,8 @@ class Mesh:
         self, config_map_namespaces: Sequence[str] = (), of_cluster: Json | None = None, **more: Json
     ) -> None:
         shipped = HERE.parent.parent / "deploy" / "kubernetes"
-        run([*self.node.kubectl, "apply", "-f", shipped / "rbac.yaml", "-f", shipped / "admission.yaml"])
+        for manifest in ("rbac.yaml", "admission.yaml", "changer.yaml"):
+            run([*self.node.kubectl, "apply", "-f", shipped / manifest])
         for namespace in config_map_namespaces:
             run([*self.node.kubectl, "apply", "--namespace", namespace, "-f", shipped / "config-maps.yaml"])
         for account in ("observer", "actuator"):

@@ -3,6 +3,7 @@
 //! manifests. The tests create their own namespaces there and delete them.
 
 mod add_ons;
+mod bounds;
 mod conformance;
 mod containment;
 mod kinds;
