@@ -12,6 +12,7 @@ from gitops_servers import ARGO_CD, CONDA_PACKAGES, PROGRAMS, Servers
 from mesh import Mesh
 from node import (
     ERRORS,
+    HERE,
     Failure,
     Node,
     describe,
@@ -81,7 +82,7 @@ class Run:
 
     def release(self, repository: str, apps: list[App]) -> None:
         self.git(repository, "pull", url_of(repository), "main")
-        self.commit(repository, {app.file: app.text().replace("app:1", "app:2").replace('"1"', '"2"') for app in apps})
+        self.commit(repository, {app.file: app.released_text() for app in apps})
 
     def create_repositories(self) -> None:
         for repository in (PROTECTED, OPEN, FOREIGN):
@@ -160,7 +161,9 @@ class Run:
             self.release(OPEN, [app for app in self.apps if app.name == "held-back"])
         self.mesh.write("gitops.yaml", settings)
         of_cluster = {"gitops_file": f"{self.mesh.folder}/gitops.yaml", "prometheus_url": ""}
-        self.mesh.configure(of_cluster=of_cluster, timing={"warmup": "30s"})
+        configured = [app.name for app in self.apps if app.fault == "settings"]
+        self.mesh.configure(configured, of_cluster, timing={"warmup": "30s"})
+        self.kubernetes.kubectl("apply", "-f", str(HERE.parent.parent / "deploy/kubernetes/changer.yaml"))
         self.mesh.start()
         # All faults are open at once.
         self.mesh.change_policy({}, {"max_fleet_restart_ratio": 0.25, "max_open_actions": 32, "breaker_failures": 50})
@@ -203,12 +206,16 @@ class Run:
             return "" if words in json.dumps(entries) else f"no entry says `{words}`"
         if not is_old or is_raised != (app.fault == "oom") or not workloads.is_rolled_out(deployment):
             return "it is not repaired"
+        if app.fault == "settings":
+            merged = [one["preview"]["request"] for one in entries if one["outcome"]]
+            if [len(request["receipt"].get("steps", [])) for request in merged if request] != [2]:
+                return "no single pull request has restored both objects"
         grades = [(one["outcome"] or {}).get("outcome") for one in entries]
         return "" if "recovered" in grades else "it has no good grade"
 
     def watch(self) -> dict[str, str]:
         staging, began, is_broken = self.render_staging(), time.time(), False
-        releases = [app for app in self.apps if app.fault == "release"]
+        releases = [app for app in self.apps if app.fault != "oom"]
         while True:
             self.mesh.check_processes()
             if not is_broken and time.time() - began > HEALTHY_S:

@@ -39,6 +39,13 @@ spec:
             limits:
               memory: 32Mi # measured in spring
 """
+# It needs both the ConfigMap and its own variable, so a rollback alone does not repair it.
+CONFIGURED = (
+    MANIFEST.replace("command:", "envFrom: [{configMapRef: {name: api}}]\n          command:").replace(
+        "sleep 4;", "sleep 4; test $MODE$BUFFER = good1M || exit 1;"
+    )
+    + "---\napiVersion: v1\nkind: ConfigMap\nmetadata:\n  name: api\ndata:\n  MODE: good\n"
+)
 TEMPLATE = MANIFEST.replace("app:1", "app:{{ .Values.image.tag }}").replace("SIZE", "{{ .Values.buffer }}")
 CHART = {
     "chart/Chart.yaml": "apiVersion: v2\nname: api\nversion: 1.0.0\n",
@@ -102,6 +109,7 @@ class App:
     name: str
     layout: str
     # `oom` needs more memory than its limit once the load is high, and `release` later gets `app:2`.
+    # `settings` later gets a bad variable and a bad ConfigMap in one commit.
     fault: str
     repository: str = PROTECTED
     is_automatic: bool = True
@@ -121,13 +129,18 @@ class App:
         spec = {"interval": "1m", "chart": chart, "values": {"buffer": "SIZE", "image": {"tag": "1"}}}
         release = custom_object("helm.toolkit.fluxcd.io/v2", "HelmRelease", self.name, "api", spec)
         text = {
-            "plain": MANIFEST,
+            "plain": CONFIGURED if self.fault == "settings" else MANIFEST,
             "overlay": OVERLAY,
             "chart": 'buffer: SIZE\nimage:\n  tag: "1"\n',
             "inline": INLINE.replace("NAME", self.name).replace("ADDRESS", url_of(self.repository)),
             "helm-release": "".join(f"{key}: {json.dumps(value)}\n" for key, value in release.items()),
         }[self.layout]
         return text.replace("SIZE", "36M" if self.fault == "oom" else "1M")
+
+    def released_text(self) -> str:
+        if self.fault == "settings":
+            return self.text().replace("MODE: good", "MODE: bad").replace('"1M"', '"2M"')
+        return self.text().replace("app:1", "app:2").replace('"1"', '"2"')
 
     def application(self) -> Json:
         helm = {"helm": {"valueFiles": [f"values-{self.name}.yaml"]}} if self.layout == "chart" else {}
@@ -137,6 +150,7 @@ class App:
 
 ARGO_CD_APPS = [
     *(App(f"{layout}-{fault}", layout, fault) for layout in LAYOUTS for fault in ("oom", "release")),
+    App("restored", "plain", "settings"),
     App("unmerged", "plain", "oom"),
     App("no-access", "plain", "oom", FOREIGN),
     App("pushed", "overlay", "oom", OPEN),

@@ -202,6 +202,7 @@ pub(crate) fn build_receipt(made: AppliedChange<'_>) -> Receipt {
         resource_version_before: versions.0,
         resource_version_after: versions.1,
         applied_at: now,
+        steps: Vec::new(),
     }
 }
 

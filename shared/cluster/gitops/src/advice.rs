@@ -1,20 +1,20 @@
 //! Describes an action before its approval, and opens the pull request that a person merges.
 
 use crate::forge::{Fate, PullRequest};
-use crate::plan::{self, LiveTarget, RESTART_TIME, differing_fields};
-use crate::planner::{Planned, Task, refusal_error};
+use crate::plan::{self, RESTART_TIME, differing_fields};
+use crate::planner::{Planned, Task, parts_of, refusal_error};
 use crate::pointer::{value_at, values_at};
 use crate::prepared::{Prepared, mask};
 use crate::render::Key;
 use crate::request::{self, Request};
-use crate::routed::{RoutingExecutor, Way, with_direct_obstacle};
+use crate::routed::{DirectWrite, RoutingExecutor, Way, with_direct_obstacle};
 use crate::settings::Merger;
 use crate::{owners, suggested, trailer};
-use picket_core::action::{Remediation, RemediationKind};
+use picket_core::action::{Action, Digest, Remediation, RemediationKind};
 use picket_core::coordination::LedgerEntry;
 use picket_core::kinds::rollback::{describe_same_pods, without_marks};
 use picket_core::masking::{MASKED, TEMPLATE};
-use picket_core::outcome::Receipt;
+use picket_core::outcome::{ObjectRef, Receipt};
 use picket_core::owner::ManagingTool;
 use picket_core::ports::{
     PortError, PortResult, RemediationExecutor, TargetInspector, TargetSnapshot,
@@ -79,6 +79,60 @@ fn preview_without_access(task: &Task) -> Preview {
         needs_approval: heals,
         ..Preview::default()
     }
+}
+
+/// Warns of what will take a direct step back.
+fn revert_warning(part: &Action, write: &DirectWrite) -> Option<String> {
+    let of_controller = write.task.as_ref().map(preview_without_access);
+    if let Some(preview) = of_controller.filter(|preview| !preview.note.is_empty()) {
+        return Some(preview.note);
+    }
+    match write.tool.as_ref()? {
+        tool @ ManagingTool::Operator { .. } => {
+            Some(format!("The change may be overwritten by {tool}."))
+        }
+        // Nearly every object was applied once, and whoever restores it knows its manifest.
+        ManagingTool::Kubectl => None,
+        tool => tool.revert_warning(part, None),
+    }
+}
+
+/// Describes the direct writes of a restore. The claim of each step compares its dry run again.
+fn preview_steps(action: &Action, writes: &[DirectWrite]) -> PortResult<Preview> {
+    let refuse = |why| PortError::refused("the restore", why);
+    let (mut diff, mut notes, mut digests) = (String::new(), Vec::new(), Vec::new());
+    for (part, write) in action.parts().iter().zip(writes) {
+        let run = DryRun::of(&write.before).ok_or_else(|| refuse("Picket cannot show it"))?;
+        let ObjectRef { kind, name, .. } = &write.before.object;
+        diff += &format!("--- {kind} {name}\n+++ {kind} {name}\n");
+        diff += &suggested::diff(&run.before, &run.after);
+        digests.push(run.digest);
+        let warning = revert_warning(part, write);
+        notes.extend(warning.filter(|warning| !notes.contains(warning)));
+    }
+    if diff.len() > DIFF_BYTES_MAX {
+        return Err(refuse("the difference is too large to approve here"));
+    }
+    let digest = if digests.len() == 1 {
+        digests.pop()
+    } else {
+        let all: String = digests.iter().map(|digest| digest.0.as_str()).collect();
+        Some(Digest::of(all.as_bytes()))
+    };
+    Ok(Preview {
+        needs_approval: !notes.is_empty(),
+        note: notes.join(" "),
+        diff,
+        digest,
+        step_digests: digests,
+        ..Preview::default()
+    })
+}
+
+/// Returns the pointers whose true values a receipt has.
+fn shown_pointers(receipt: &Receipt) -> Vec<String> {
+    let shown = receipt.after.keys().filter(|key| !key.starts_with(MASKED));
+    shown.cloned().collect()
 }
 
 /// Returns the incident's title, with which the agent's text begins. The rest may quote a log, and
@@ -198,13 +252,17 @@ impl<D: RemediationExecutor + TargetInspector> RoutingExecutor<D> {
     pub async fn preview(&self, entry: &LedgerEntry, link: &str) -> PortResult<Preview> {
         let (work, cause) = (&entry.work, entry.proposal.describe_cause());
         let (task, obstacle) = match self.choose(work).await? {
-            Way::Direct(before, task) => {
+            Way::Direct(writes) if !work.action().remediation.steps().is_empty() => {
+                return preview_steps(work.action(), &writes);
+            }
+            Way::Direct(writes) => {
+                let DirectWrite { before, task, .. } = &writes[0];
                 let preview = task
                     .as_ref()
                     .map(preview_without_access)
                     .unwrap_or_default();
                 return match entry.suggestion {
-                    Some(_) => with_dry_run(entry, preview, &before),
+                    Some(_) => with_dry_run(entry, preview, before),
                     None => Ok(preview),
                 };
             }
@@ -227,9 +285,9 @@ impl<D: RemediationExecutor + TargetInspector> RoutingExecutor<D> {
             Planned {
                 plan, branch, head, ..
             },
-            prepared,
+            mut prepared,
         ) = planned?;
-        let at = plan::target_object(work.action());
+        let at = plan::first_manifest(work.action());
         if plan.masked_diff.len() > DIFF_BYTES_MAX {
             return Err(refusal_error(
                 &at,
@@ -273,12 +331,14 @@ impl<D: RemediationExecutor + TargetInspector> RoutingExecutor<D> {
                     prepared: &prepared,
                     now: self.git.now(),
                 };
-                let (_, PullRequest { number, url }, _) = request
+                let (requested, PullRequest { number, url }, _) = request
                     .open(&describe_for_reviewer(entry, &prepared), false)
                     .await?;
                 notes = vec![format!("A person must merge {url}.")];
+                prepared.request = Some(requested);
                 let receipt = Receipt {
                     object: at,
+                    steps: prepared.step_receipts(self.git.now()),
                     before: prepared.before,
                     after: prepared.after,
                     ..Receipt::default()
@@ -336,35 +396,30 @@ impl<D: RemediationExecutor + TargetInspector> RoutingExecutor<D> {
             }
             Fate::Merged { by } => by,
         };
-        let key = plan::anchor_key(work.action());
-        let workloads = self.direct.workloads().await?;
-        let object = workloads.into_iter().find(|one| Key::of(one, "") == key);
-        let mut receipt = request.receipt.clone();
-        let shown = receipt.after.keys().filter(|key| !key.starts_with(MASKED));
-        let pointers: Vec<_> = shown.cloned().collect();
+        // For a restore, one step shows whether the branch has the commit.
+        let mut steps = parts_of(work).into_iter().zip(&request.receipt.steps);
+        let step = steps.find(|(_, receipt)| !shown_pointers(receipt).is_empty());
+        let (part, proposed) = step.unwrap_or_else(|| (work.clone(), &request.receipt));
+        let pointers = shown_pointers(proposed);
         let render = move |task: &Task, workspace: &mut _| {
             let found = task.locate(workspace)??;
+            let objects = &found.levels[found.levels.len() - 1].objects;
+            let object = objects.get(&plan::target_key(task.work.action()));
             Ok(values_at(
-                &found.levels[found.levels.len() - 1].objects[&found.key],
+                object.map_or(&Value::Null, AsRef::as_ref),
                 &pointers,
             ))
         };
-        let after = self
-            .task(
-                work,
-                LiveTarget {
-                    object,
-                    revision: None,
-                },
-            )
-            .await?
-            .run(&self.git.sources, render)
-            .await?;
+        let task = self.task(&part, self.read_anchor(&part).await?).await?;
+        let after = task.run(&self.git.sources, render).await?;
         let is_unchanged = !after.is_empty()
             && after
                 .iter()
-                .all(|(pointer, value)| receipt.before.get(pointer) == Some(value));
-        receipt.after.extend(after);
+                .all(|(pointer, value)| proposed.before.get(pointer) == Some(value));
+        let mut receipt = request.receipt.clone();
+        if receipt.steps.is_empty() {
+            receipt.after.extend(after);
+        }
         Ok(Some(match is_unchanged {
             true => PreviewUpdate::Impossible {
                 why: format!("{by} merged {url}, but the branch does not render the change"),

@@ -8,8 +8,9 @@ use crate::delivery::{
     ArgoCdClient, ControllerClient, DeliveryController as _, SyncBlocker, SyncStatusPoller,
 };
 use crate::plan::{self, LiveTarget};
-use crate::planner::{Planned, Task, refusal_error};
+use crate::planner::{Planned, Task, parts_of, refusal_error};
 use crate::prepared::Prepared;
+use crate::render::Key;
 use crate::request::{self, Request};
 use crate::settings::is_valid_kubernetes_name;
 use crate::settings::{
@@ -28,6 +29,7 @@ use picket_core::proposal::Work;
 use picket_core::scope::{FencingToken, Scope};
 use picket_core::time::Clock;
 use picket_core::time::Timestamp;
+use picket_sealing::ActuatorKey;
 use protocol::{ensure_sync_is_not_blocked, make_permission_error_retryable};
 use serde_json::Value;
 use std::collections::BTreeMap;
@@ -58,6 +60,7 @@ pub struct GitOpsExecutor {
     pub(crate) sources: Arc<Sources>,
     reasons: Mutex<BTreeMap<Digest, String>>,
     clock: Clock,
+    key: Option<ActuatorKey>,
     /// Held for the executor's lifetime, because a second process in the same directory would
     /// remove this one's git locks.
     _lock: Option<DirectoryLock>,
@@ -130,6 +133,7 @@ impl GitOpsExecutor {
             sources,
             reasons: Mutex::default(),
             clock,
+            key: None,
             _lock: Some(DirectoryLock(lock)),
         })
     }
@@ -144,8 +148,16 @@ impl GitOpsExecutor {
             settings,
             reasons: Mutex::default(),
             clock,
+            key: None,
             _lock: None,
         }
+    }
+
+    /// Lets the executor open the hidden values of a restore, and key the digest of its diff.
+    #[must_use]
+    pub fn with_key(mut self, key: ActuatorKey) -> Self {
+        self.key = Some(key);
+        self
     }
 
     /// Returns a poller for the Argo CD and Flux controllers of the entries.
@@ -184,14 +196,16 @@ impl GitOpsExecutor {
             .map_or(&self.settings.controller, |(entry, _)| &entry.controller)
     }
 
-    /// Returns the client for the owner that a commit waits for.
-    fn controller_for(&self, service: &ServiceId, prepared: &Prepared) -> Option<ControllerClient> {
-        let (namespace, application) = prepared.sync.clone()?;
-        self.client(&ControllerSettings {
-            namespace,
-            application,
-            ..self.controller_settings(service).clone()
-        })
+    /// Returns the clients for the owners that a commit waits for.
+    fn controllers_for(&self, service: &ServiceId, prepared: &Prepared) -> Vec<ControllerClient> {
+        let client = |(namespace, application): (String, String)| {
+            self.client(&ControllerSettings {
+                namespace,
+                application,
+                ..self.controller_settings(service).clone()
+            })
+        };
+        prepared.syncs.iter().cloned().filter_map(client).collect()
     }
 
     async fn applications(&self, settings: &ControllerSettings) -> PortResult<Vec<Value>> {
@@ -209,7 +223,7 @@ impl GitOpsExecutor {
         live: LiveTarget,
         mut objects: Vec<Value>,
     ) -> PortResult<Task> {
-        let (action, at) = (work.action(), plan::target_object(work.action()));
+        let (action, at) = (work.action(), plan::first_manifest(work.action()));
         if !is_valid_kubernetes_name(&at.name) || !is_valid_kubernetes_name(&at.namespace) {
             return Err(refusal_error(&at, "not a valid Kubernetes name"));
         }
@@ -266,11 +280,32 @@ impl GitOpsExecutor {
         Ok(Task {
             work: work.clone(),
             live,
-            objects,
+            objects: objects.into(),
             owners,
             entry,
             can_sync: is_argo_cd,
+            key: self.key.clone(),
+            parts: Vec::new(),
         })
+    }
+
+    /// Returns the task of all steps of an action or undo, without their state in the cluster.
+    pub(crate) async fn task_from_owners(
+        &self,
+        work: &Work,
+        objects: Vec<Value>,
+    ) -> PortResult<Task> {
+        let mut parts: Vec<Task> = Vec::new();
+        for part in parts_of(work) {
+            let mut task = self
+                .task(&part, LiveTarget::default(), objects.clone())
+                .await?;
+            if let Some(first) = parts.first() {
+                task.objects = first.objects.clone();
+            }
+            parts.push(task);
+        }
+        Ok(Task::of_parts(work, parts))
     }
 
     /// Keeps the cause of an action for its commit.
@@ -285,18 +320,18 @@ impl GitOpsExecutor {
     /// Finds the edit, and checks that the controller would deploy it now.
     pub(crate) async fn plan(&self, task: Task) -> PortResult<(Planned, Prepared)> {
         let (work, has_entry) = (task.work.clone(), task.entry.is_some());
-        let (service, at) = (&work.action().service, plan::target_object(work.action()));
+        let (service, at) = (&work.action().service, plan::first_manifest(work.action()));
         let planned = task.run(&self.sources, Task::plan).await?;
         let (
             Planned {
                 plan,
                 branch,
-                reader,
+                readers,
                 ..
             },
             controller,
         ) = (&planned, self.controller_settings(service));
-        let sync = match (
+        let sync = |reader: &Option<Key>| match (
             controller.kind,
             reader.as_ref().map(|key| (key.kind.as_str(), key)),
         ) {
@@ -317,6 +352,7 @@ impl GitOpsExecutor {
             changes: plan.changes.clone(),
             before: plan.before.clone(),
             after: plan.after.clone(),
+            steps: plan.steps.clone(),
             reason: reason
                 .iter()
                 .chain(&plan.notes)
@@ -324,13 +360,14 @@ impl GitOpsExecutor {
                 .collect::<Vec<_>>()
                 .join(" "),
             request: None,
-            sync,
+            syncs: readers.iter().filter_map(sync).collect(),
             diff_digest: Some(plan.digest.clone()),
             needs_approval: plan.needs_approval && matches!(work, Work::Do { .. }),
         };
         if branch.repository.merged_by == Merger::Picket {
-            ensure_sync_is_not_blocked(self.controller_for(service, &prepared), branch, &at)
-                .await?;
+            for controller in self.controllers_for(service, &prepared) {
+                ensure_sync_is_not_blocked(controller, branch, &at).await?;
+            }
         }
         Ok((planned, prepared))
     }
@@ -338,7 +375,7 @@ impl GitOpsExecutor {
     /// Prepares the commit for an action or undo.
     pub(crate) async fn prepare_task(&self, task: Task) -> PortResult<TargetSnapshot> {
         let (work, now) = (&task.work.clone(), self.now());
-        let at = plan::target_object(work.action());
+        let at = plan::first_manifest(work.action());
         self.sources
             .branches()
             .iter()
@@ -412,7 +449,7 @@ impl GitOpsExecutor {
         before: &TargetSnapshot,
     ) -> PortResult<(Arc<Branch>, Prepared)> {
         let at = &before.object;
-        if *at != plan::target_object(work.action()) {
+        if *at != plan::first_manifest(work.action()) {
             return Err(refusal_error(
                 at,
                 "the prepared state belongs to another object",

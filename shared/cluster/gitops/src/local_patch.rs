@@ -220,7 +220,7 @@ impl Editor<'_> {
         let path = join("0", file);
         let original = self.originals.entry(file.to_owned());
         original.or_insert_with(|| self.workspace.read(&path));
-        self.workspace.keep(&path, text)
+        self.workspace.keep(&path, Some(text))
     }
 
     /// Finds a workload and its new fields in the files as they are now.

@@ -1,5 +1,9 @@
 //! Finds the application of an action, its edit, and the controller that will deploy it.
 
+mod steps;
+
+pub(crate) use steps::parts_of;
+
 use crate::branch::Branch;
 use crate::http::text_at;
 use crate::owners;
@@ -11,6 +15,7 @@ use crate::yaml::EditResult;
 use picket_core::outcome::{GIT_KIND_PREFIX, ObjectRef};
 use picket_core::ports::{PortError, PortResult};
 use picket_core::proposal::Work;
+use picket_sealing::ActuatorKey;
 use serde_json::Value;
 use std::sync::Arc;
 
@@ -20,13 +25,17 @@ pub(crate) struct Task {
     pub work: Work,
     pub live: LiveTarget,
     /// The objects of Argo CD and Flux.
-    pub objects: Vec<Value>,
+    pub objects: Arc<[Value]>,
     /// See [`owners::find`].
     pub owners: Vec<Value>,
     /// The entry for the action's namespace, with its branch.
     pub entry: Option<(GitOpsEntry, Arc<Branch>)>,
     /// True if Picket can ask Argo CD for a sync.
     pub can_sync: bool,
+    /// Opens the hidden values of a restore.
+    pub key: Option<ActuatorKey>,
+    /// For a restore of several objects: the task of each step.
+    pub parts: Vec<Self>,
 }
 
 /// An edit, and where it goes.
@@ -36,8 +45,8 @@ pub(crate) struct Planned {
     pub branch: Arc<Branch>,
     /// The commit that was edited.
     pub head: String,
-    /// The owner that reads the changed files.
-    pub reader: Option<Key>,
+    /// For each changed application: the owner that reads its files, if one is known.
+    pub readers: Vec<Option<Key>>,
 }
 
 pub(crate) fn refusal_error(at: &ObjectRef, why: &str) -> PortError {
@@ -52,19 +61,24 @@ impl Task {
         sources: &Arc<Sources>,
         step: impl FnOnce(&Self, &mut Workspace) -> EditResult<T> + Send + 'static,
     ) -> PortResult<T> {
-        let (sources, at) = (sources.clone(), plan::target_object(self.work.action()));
+        let (sources, at) = (sources.clone(), plan::first_manifest(self.work.action()));
         let unavailable = |why: String| PortError::Unavailable {
             what: "the folder for renderings".to_owned(),
             why,
         };
         let run = move || {
-            let mut workspace = Workspace::new(sources, self.objects.clone())
+            let mut workspace = Workspace::new(sources, self.objects.to_vec())
                 .map_err(|e| unavailable(e.to_string()))?;
             let result = step(&self, &mut workspace);
-            workspace
-                .failure
-                .take()
-                .map_or_else(|| result.map_err(|why| refusal_error(&at, &why)), Err)
+            match (workspace.failure.take(), result) {
+                (Some(failure), _) => Err(failure),
+                (None, Ok(value)) => Ok(value),
+                // The reason names the step.
+                (None, Err(why)) if self.is_restore() => {
+                    Err(PortError::refused("the restore in git", why))
+                }
+                (None, Err(why)) => Err(refusal_error(&at, &why)),
+            }
         };
         tokio::task::spawn_blocking(run)
             .await
@@ -154,6 +168,9 @@ impl Task {
 
     pub(crate) fn plan(&self, workspace: &mut Workspace) -> EditResult<Planned> {
         plan::ensure_supported(&self.work)?;
+        if self.is_restore() {
+            return self.plan_restore(workspace);
+        }
         // Only an object with a spec has values to compare.
         let live = LiveTarget {
             object: self
@@ -163,7 +180,7 @@ impl Task {
                 .filter(|one| one["spec"].is_object()),
             ..self.live.clone()
         };
-        let mut plan = match (
+        let plan = match (
             self.locate(workspace)?,
             self.helm_values().zip(workspace.home.clone()),
         ) {
@@ -176,6 +193,11 @@ impl Task {
             }
             (Err(why), None) => return Err(why),
         };
+        self.check_delivery(workspace, plan)
+    }
+
+    /// Finds the branch of an edit, and fails unless the object's owners would deploy only that edit.
+    fn check_delivery(&self, workspace: &Workspace, mut plan: Plan) -> EditResult<Planned> {
         let checkout = workspace
             .checkout_of(&plan.path)
             .ok_or("the changed file is not in git")?;
@@ -218,7 +240,7 @@ impl Task {
             plan,
             branch,
             head,
-            reader: involved.first().map(|owner| Key::of(owner, "")),
+            readers: vec![involved.first().map(|owner| Key::of(owner, ""))],
         })
     }
 

@@ -1,23 +1,20 @@
 //! JSON pointers (RFC 6901).
 
+use json_patch::jsonptr::{Pointer, PointerBuf};
 pub(crate) use picket_core::kinds::{Fields as FieldsByPointer, escape_segment, values_at};
 use serde_json::{Map, Value};
 
 /// Splits a pointer into unescaped steps.
 pub(crate) fn split_pointer(pointer: &str) -> Vec<String> {
-    pointer
-        .split('/')
-        .skip(1)
-        .map(|step| step.replace("~1", "/").replace("~0", "~"))
-        .collect()
+    let tokens = Pointer::parse(pointer)
+        .into_iter()
+        .flat_map(Pointer::tokens);
+    tokens.map(|token| token.decoded().into_owned()).collect()
 }
 
 /// Joins steps to a pointer.
 pub(crate) fn join_steps(steps: &[String]) -> String {
-    steps
-        .iter()
-        .map(|step| format!("/{}", escape_segment(step)))
-        .collect()
+    PointerBuf::from_tokens(steps).to_string()
 }
 
 /// Returns the value at a pointer, or `null`.
@@ -26,7 +23,8 @@ pub(crate) fn value_at<'a>(object: &'a Value, pointer: &str) -> &'a Value {
 }
 
 /// Sets a field and creates missing maps. `null` removes the field and the maps that become empty.
-/// Returns `None` if the pointer does not fit the object.
+/// Returns `None` if the pointer does not fit the object, where `jsonptr` would overwrite a scalar or
+/// invent a list.
 pub(crate) fn set_at_pointer(object: &mut Value, pointer: &str, value: &Value) -> Option<()> {
     let steps = split_pointer(pointer);
     if value.is_null() {

@@ -11,6 +11,7 @@ use picket_core::ports::TargetSnapshot;
 use picket_core::time::Timestamp;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
+use std::collections::BTreeSet;
 
 /// The content of a [`TargetSnapshot`]. Journals of earlier releases have only `branch` and `request`.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
@@ -23,12 +24,14 @@ pub(crate) struct Prepared {
     pub changes: Vec<FileChange>,
     pub before: FieldsByPointer,
     pub after: FieldsByPointer,
+    /// For a restore: the object and the fields of each step.
+    pub steps: Vec<Receipt>,
     /// The body of the commit's message.
     pub reason: String,
     /// The pull request to merge.
     pub request: Option<MergeablePullRequest>,
-    /// The namespace and name of the owner to ask for a sync.
-    pub sync: Option<(String, String)>,
+    /// The namespace and name of each owner to ask for a sync.
+    pub syncs: BTreeSet<(String, String)>,
     /// This field and the next are for [`TargetSnapshot::fits`].
     pub diff_digest: Option<Digest>,
     pub needs_approval: bool,
@@ -63,6 +66,25 @@ impl Prepared {
         self.changes.iter().map(change).collect()
     }
 
+    fn fields_at(&self, fields: &FieldsByPointer, at: Timestamp) -> FieldsByPointer {
+        let mut fields = fields.clone();
+        for value in fields.values_mut().filter(|value| **value == RESTART_TIME) {
+            *value = json!(self.with_time(RESTART_TIME, at));
+        }
+        fields
+    }
+
+    /// `at` is the time of the commit or pull request, which no sync can precede.
+    pub(crate) fn step_receipts(&self, at: Timestamp) -> Vec<Receipt> {
+        let receipt = |step: &Receipt| Receipt {
+            after: self.fields_at(&step.after, at),
+            applied_at: at,
+            ..step.clone()
+        };
+        let receipts = self.steps.iter().map(receipt);
+        receipts.map(|step| mask(step, at)).collect()
+    }
+
     /// `at` is the time of the commit.
     pub(crate) fn receipt(
         &self,
@@ -71,10 +93,7 @@ impl Prepared {
         commit: String,
         [at, now]: [Timestamp; 2],
     ) -> Receipt {
-        let (mut before, mut after) = (self.before.clone(), self.after.clone());
-        for value in after.values_mut().filter(|value| **value == RESTART_TIME) {
-            *value = json!(self.with_time(RESTART_TIME, at));
-        }
+        let (mut before, mut after) = (self.before.clone(), self.fields_at(&self.after, at));
         before.insert(ACTION_ID_POINTER.to_owned(), Value::Null);
         after.insert(ACTION_ID_POINTER.to_owned(), json!(entry.as_str()));
         let receipt = Receipt {
@@ -84,6 +103,7 @@ impl Prepared {
             resource_version_before: snapshot.resource_version.clone(),
             resource_version_after: commit,
             applied_at: now,
+            steps: self.step_receipts(at),
         };
         mask(receipt, at)
     }

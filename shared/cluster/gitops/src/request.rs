@@ -103,7 +103,7 @@ impl Request<'_> {
         match self.open(&body, true).await? {
             (requested, _, CheckStatus::Passed) => Ok(requested),
             (_, request, CheckStatus::Failed(which)) => Err(refusal_error(
-                &plan::target_object(self.work.action()),
+                &plan::first_manifest(self.work.action()),
                 &format!("checks of {} have failed: {which}", request.url),
             )),
             (_, request, CheckStatus::Pending(which)) => {

@@ -3,8 +3,9 @@
 use crate::delivery::{label_matches_application, tracking_label};
 use crate::executor::GitOpsExecutor;
 use crate::owners;
-use crate::plan::LiveTarget;
-use crate::planner::Task;
+use crate::plan::{self, LiveTarget};
+use crate::planner::{Task, parts_of};
+use crate::render::Key;
 use crate::settings::{Merger, Route};
 use picket_core::action::{Remediation, RemediationKind};
 use picket_core::claim::ClaimedAction;
@@ -17,6 +18,8 @@ use picket_core::ports::{
 use picket_core::proposal::Work;
 use picket_core::scope::{FencingToken, Scope};
 use picket_core::time::Timestamp;
+use serde_json::Value;
+use std::sync::Arc;
 use std::time::Duration;
 
 /// How long a STOP waits for branches on which no push is open.
@@ -31,11 +34,62 @@ pub struct RoutingExecutor<D> {
 }
 
 /// The route of one action.
+#[expect(clippy::large_enum_variant, reason = "few exist at a time")]
 pub(crate) enum Way {
-    /// The task is there if a delivery controller may revert the write.
-    Direct(TargetSnapshot, Option<Task>),
+    /// One write, or one for each step of a restore.
+    Direct(Vec<DirectWrite>),
     /// The text says why a direct write is not possible, if the action could have been one.
     Git(Task, Option<String>),
+}
+
+/// A write through the Kubernetes API that has passed its dry run.
+pub(crate) struct DirectWrite {
+    pub before: TargetSnapshot,
+    /// The tool that manages the object.
+    pub tool: Option<ManagingTool>,
+    /// It is there if a delivery controller may revert the write.
+    pub task: Option<Task>,
+}
+
+impl Way {
+    const fn is_git(&self) -> bool {
+        matches!(self, Self::Git(..))
+    }
+}
+
+/// Returns true for a step that is there only so that pods read what another step has written.
+fn only_restarts(part: &Work) -> bool {
+    matches!(part.action().remediation.steps(), [step] if step.edits.is_empty() && step.replaces_pods())
+}
+
+/// Joins the routes of the parts. A sync and a direct write cannot be ordered, proved or undone
+/// together, so they are never mixed.
+fn join_ways(work: &Work, ways: Vec<Way>) -> PortResult<Way> {
+    let (mut writes, mut tasks, mut obstacle) = (Vec::new(), Vec::new(), None);
+    for way in ways {
+        match way {
+            Way::Direct(more) => writes.extend(more),
+            Way::Git(task, why) => {
+                tasks.push(task);
+                obstacle = obstacle.or(why);
+            }
+        }
+    }
+    match (tasks.first(), writes.first()) {
+        (None, _) => Ok(Way::Direct(writes)),
+        (Some(_), None) => Ok(Way::Git(Task::of_parts(work, tasks), obstacle)),
+        (Some(task), Some(write)) => {
+            let ObjectRef { kind, name, .. } = &write.before.object;
+            let in_git = plan::target_key(task.work.action());
+            let why = format!(
+                "{} {} needs a commit, but {kind} {name} a direct write, and Picket never mixes \
+                 the two; restore them yourself",
+                in_git.kind, in_git.name
+            );
+            let error = PortError::refused("the restore", why);
+            Err(with_direct_obstacle(error, obstacle))
+        }
+    }
 }
 
 /// Adds why the other route is closed too.
@@ -95,21 +149,37 @@ impl<D: RemediationExecutor + TargetInspector> RoutingExecutor<D> {
         }
     }
 
+    /// Finds the workload that an action is for, if git may deploy it.
+    pub(crate) async fn read_anchor(&self, work: &Work) -> PortResult<LiveTarget> {
+        let mut live = LiveTarget::default();
+        if !self.git.entries.is_empty() || !self.git.settings.repositories.is_empty() {
+            let key = plan::anchor_key(work.action());
+            let mut workloads = self.direct.workloads().await?.into_iter();
+            live.object = workloads.find(|workload| Key::of(workload, "") == key);
+        }
+        Ok(live)
+    }
+
     /// Checks the action in the cluster on either route, because an autoscaler, a quota or a webhook
     /// can block the change wherever it comes from.
     pub(crate) async fn choose(&self, work: &Work) -> PortResult<Way> {
-        let (route, kind) = (self.configured_route(work), work.action().kind());
+        let is_quarantine = work.action().kind() == RemediationKind::Quarantine;
         match work {
             // An undo uses the same route as its action.
             Work::Undo { receipt, .. } if is_in_git(&receipt.object) => {
-                return Ok(Way::Git(
-                    self.task(work, LiveTarget::default()).await?,
-                    None,
-                ));
+                let objects = self.direct.delivery_objects().await?;
+                let task = self.git.task_from_owners(work, objects).await?;
+                return Ok(Way::Git(task, None));
             }
-            Work::Undo { .. } => return Ok(Way::Direct(self.direct.prepare(work).await?, None)),
+            Work::Undo { .. } => {
+                return Ok(Way::Direct(vec![DirectWrite {
+                    before: self.direct.prepare(work).await?,
+                    tool: None,
+                    task: None,
+                }]));
+            }
             // A dry run would mistake a policy that Picket deployed through git for another client's.
-            Work::Do { .. } if kind == RemediationKind::Quarantine && route == Some(Route::Git) => {
+            Work::Do { .. } if is_quarantine && self.configured_route(work) == Some(Route::Git) => {
                 return Ok(Way::Git(
                     self.task(work, self.inspect(work).await?).await?,
                     None,
@@ -117,38 +187,76 @@ impl<D: RemediationExecutor + TargetInspector> RoutingExecutor<D> {
             }
             Work::Do { .. } => {}
         }
-        let direct = self.direct.prepare(work).await;
+        // The route of a direct step depends on no other step, so it is the same when the step runs.
+        let (parts, mut ways, mut objects) = (parts_of(work), Vec::new(), None);
+        for part in &parts {
+            ways.push(self.route(part, only_restarts(part), &mut objects).await?);
+        }
+        // A restart belongs in the commit of what the pods are to read.
+        if ways.iter().any(Way::is_git) {
+            for (part, way) in parts.iter().zip(&mut ways) {
+                if only_restarts(part) && !way.is_git() {
+                    *way = self.route(part, false, &mut objects).await?;
+                }
+            }
+        }
+        join_ways(work, ways)
+    }
+
+    /// Chooses the route for one object. `objects` keeps those of Argo CD and Flux for the next.
+    async fn route(
+        &self,
+        work: &Work,
+        prefers_direct: bool,
+        objects: &mut Option<Arc<[Value]>>,
+    ) -> PortResult<Way> {
+        let (route, action) = (self.configured_route(work), work.action());
+        let (direct, kind) = (self.direct.prepare(work).await, action.kind());
         let live = match &direct {
-            Ok(before) => LiveTarget::from_snapshot(before),
-            Err(error) if error.is_missing_permission() => self.inspect(work).await?,
-            Err(error) => return Err(error.clone()),
+            Err(error) if !error.is_missing_permission() => return Err(error.clone()),
+            // The snapshot of a step is sealed.
+            Ok(before) if action.remediation.steps().is_empty() => {
+                LiveTarget::from_snapshot(before)
+            }
+            _ => self.inspect(work).await?,
+        };
+        let tool = live.object.as_ref().and_then(ManagingTool::detect);
+        let write = |before, task| Way::Direct(vec![DirectWrite { before, tool, task }]);
+        // A deleted object has no marks, so it goes the way of its workload.
+        let live = if plan::is_creation(action) {
+            self.read_anchor(work).await?
+        } else {
+            live
         };
         let object = live.object.clone().unwrap_or_default();
         let is_marked = ManagingTool::detect_gitops_controller(&object).is_some()
             || tracking_label(&object, &self.git.settings.controller).is_some();
+        let prefers_direct = prefers_direct || kind == RemediationKind::RenewCertificate;
         // No sync reverts these, so only an entry sends them through git.
-        let lasts = kind.is_containment()
-            || matches!(
-                kind,
-                RemediationKind::RolloutRestart | RemediationKind::RenewCertificate
-            );
+        let lasts =
+            prefers_direct || kind.is_containment() || kind == RemediationKind::RolloutRestart;
         if route.is_none() && direct.is_ok() && (lasts || !is_marked) {
-            return Ok(Way::Direct(direct?, None));
+            return Ok(write(direct?, None));
         }
-        let task = self.task(work, live).await?;
-        let tool = match route {
+        let known = match objects {
+            Some(known) => known.to_vec(),
+            None => self.direct.delivery_objects().await?,
+        };
+        let mut task = self.git.task(work, live, known).await?;
+        task.objects = objects.get_or_insert(task.objects).clone();
+        let reverting = match route {
             Some(Route::Git) => return Ok(Way::Git(task, None)),
-            Some(Route::Fallback) if kind == RemediationKind::RenewCertificate => None,
+            Some(Route::Fallback) if prefers_direct => None,
             Some(Route::Fallback) => self.describe_deploying_tool(&task).await?,
             None if !self.has_access(&task) || kind.is_containment() => {
-                return Ok(Way::Direct(direct?, Some(task)));
+                return Ok(write(direct?, Some(task)));
             }
             None => return Ok(Way::Git(task, None)),
         };
-        Ok(match (direct, tool) {
+        Ok(match (direct, reverting) {
             (Err(error), _) => Way::Git(task, Some(error.to_string())),
             (_, Some(tool)) => Way::Git(task, Some(format!("{tool} would revert a direct write"))),
-            (Ok(before), None) => Way::Direct(before, None),
+            (Ok(before), None) => write(before, None),
         })
     }
 
@@ -210,10 +318,15 @@ impl<D: RemediationExecutor + TargetInspector> RoutingExecutor<D> {
         {
             return Ok(false);
         }
-        let task = self
-            .task(work, self.inspect(work).await.unwrap_or_default())
-            .await?;
-        let branches = task.run(&self.git.sources, Task::branches).await?;
+        // All steps of a commit lie in one branch, so any of them leads to it.
+        let mut branches = Vec::new();
+        for part in parts_of(work) {
+            if branches.is_empty() {
+                let live = self.inspect(&part).await.unwrap_or_default();
+                let task = self.task(&part, live).await?;
+                branches = task.run(&self.git.sources, Task::branches).await?;
+            }
+        }
         for branch in &branches {
             self.git
                 .fence_branch(branch, &[(Scope::of(&work.action().service), token)])
@@ -231,7 +344,13 @@ fn is_in_git(object: &ObjectRef) -> bool {
 impl<D: RemediationExecutor + TargetInspector> RemediationExecutor for RoutingExecutor<D> {
     async fn prepare(&self, work: &Work) -> PortResult<TargetSnapshot> {
         match self.choose(work).await? {
-            Way::Direct(before, _) => Ok(before),
+            Way::Direct(writes) => match <[_; 1]>::try_from(writes) {
+                Ok([write]) => Ok(write.before),
+                Err(_) => Err(PortError::refused(
+                    "the restore",
+                    "git no longer deploys its objects, so its preview does not apply",
+                )),
+            },
             Way::Git(task, obstacle) => (self.git.prepare_task(task).await)
                 .map_err(|error| with_direct_obstacle(error, obstacle)),
         }

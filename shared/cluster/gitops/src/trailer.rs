@@ -10,7 +10,7 @@ use picket_core::scope::{FencingToken, Scope};
 const ACTION_ID_TRAILER: &str = "Picket-Action-Id: ";
 /// Trailer with the kind of the action.
 const ACTION_KIND_TRAILER: &str = "Picket-Act: ";
-/// Trailer with the changed object.
+/// Trailer with a changed object.
 const TARGET_TRAILER: &str = "Picket-Target: ";
 /// Trailer with a scope and its fencing token. Later writes in the scope need at least this token.
 pub(crate) const FENCING_TOKEN_TRAILER: &str = "Picket-Fencing-Token: ";
@@ -28,8 +28,8 @@ pub(crate) struct Trailers {
     pub action_id: Option<String>,
     /// The kind of the action.
     pub act: Option<String>,
-    /// The changed object, for example `git/Deployment shop/cart`.
-    pub target: Option<String>,
+    /// The changed objects, for example `git/Deployment shop/cart`.
+    pub targets: Vec<String>,
     /// The id of the commit that this commit undoes.
     pub undoes: Option<String>,
     /// The fencing token of each scope.
@@ -80,17 +80,18 @@ pub(crate) fn summary(work: &Work, reason: &str) -> String {
 pub(crate) fn action_commit_message(
     work: &Work,
     entry: &EntryId,
-    target: &ObjectRef,
     scope: &Scope,
     token: FencingToken,
     reason: &str,
 ) -> Result<String, String> {
     let (id, kind) = (action_id_line(entry)?, work.action().kind());
     let mut message = format!(
-        "{}\n{id}\n{ACTION_KIND_TRAILER}{kind}\n{TARGET_TRAILER}{}\n",
-        summary(work, reason),
-        format_target(target)
+        "{}\n{id}\n{ACTION_KIND_TRAILER}{kind}\n",
+        summary(work, reason)
     );
+    for target in crate::plan::manifests_of(work.action()) {
+        message += &format!("{TARGET_TRAILER}{}\n", format_target(&target));
+    }
     if let Work::Undo { receipt, .. } = work {
         message += &format!(
             "{UNDOES_TRAILER}{}\n",
@@ -130,7 +131,7 @@ pub(crate) fn parse_trailers(message: &str) -> Trailers {
         } else if let Some(act) = line.strip_prefix(ACTION_KIND_TRAILER) {
             trailers.act = Some(act.to_owned());
         } else if let Some(target) = line.strip_prefix(TARGET_TRAILER) {
-            trailers.target = Some(target.to_owned());
+            trailers.targets.push(target.to_owned());
         } else if let Some(commit) = line.strip_prefix(UNDOES_TRAILER) {
             trailers.undoes = Some(commit.to_owned());
         } else if let Some((scope, token)) = line
@@ -159,9 +160,7 @@ mod tests {
 
     fn action_trailers(name: &str, scope: &Scope, reason: &str) -> Trailers {
         let work = shop_action(name, scale(3, 5));
-        let at = crate::plan::target_object(work.action());
-        let message =
-            action_commit_message(&work, &"act-1".into(), &at, scope, FencingToken(7), reason);
+        let message = action_commit_message(&work, &"act-1".into(), scope, FencingToken(7), reason);
         parse_trailers(&message.unwrap())
     }
 
@@ -170,7 +169,7 @@ mod tests {
         let scope = Scope::Namespace("east".into(), "shop".into());
         let trailers = action_trailers("cart", &scope, "");
         assert_eq!(trailers.action_id.as_deref(), Some("act-1"));
-        assert_eq!(trailers.target.as_deref(), Some("git/Deployment shop/cart"));
+        assert_eq!(trailers.targets, ["git/Deployment shop/cart"]);
         assert_eq!(trailers.tokens, [(scope.clone(), FencingToken(7))]);
         let fenced = parse_trailers(&fence_commit_message(&[(scope.clone(), FencingToken(9))]));
         assert_eq!(

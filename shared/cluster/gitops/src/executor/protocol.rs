@@ -4,7 +4,7 @@ use super::*;
 
 impl RemediationExecutor for GitOpsExecutor {
     async fn prepare(&self, work: &Work) -> PortResult<TargetSnapshot> {
-        self.prepare_task(self.task(work, LiveTarget::default(), Vec::new()).await?)
+        self.prepare_task(self.task_from_owners(work, Vec::new()).await?)
             .await
     }
 
@@ -30,7 +30,6 @@ impl RemediationExecutor for GitOpsExecutor {
         let message = trailer::action_commit_message(
             work,
             claimed.entry(),
-            at,
             &scope,
             claimed.token(),
             &reading.reason,
@@ -51,11 +50,9 @@ impl RemediationExecutor for GitOpsExecutor {
                 now,
             )
             .await?;
-        trigger_sync(
-            self.controller_for(&work.action().service, &reading),
-            &commit,
-            now,
-        );
+        for controller in self.controllers_for(&work.action().service, &reading) {
+            trigger_sync(controller, &commit, now);
+        }
         if location
             .forge
             .as_ref()
@@ -176,13 +173,10 @@ impl RemediationExecutor for GitOpsExecutor {
 /// Refuses to commit while Argo CD or Flux would not sync. The commit would reach the cluster
 /// later, when the observer no longer checks the action's result.
 pub(super) async fn ensure_sync_is_not_blocked(
-    controller: Option<ControllerClient>,
+    controller: ControllerClient,
     location: &Branch,
     at: &ObjectRef,
 ) -> PortResult<()> {
-    let Some(controller) = controller else {
-        return Ok(());
-    };
     match controller.hold().await {
         Ok(None) => Ok(()),
         Ok(Some(SyncBlocker::Planned(why))) => Err(refusal_error(at, &why)),
@@ -201,10 +195,7 @@ pub(super) async fn ensure_sync_is_not_blocked(
 
 /// Asks Argo CD or Flux to sync, once and in the background. The action is complete once its commit
 /// is on the branch, and the controller may answer after the action's deadline.
-fn trigger_sync(controller: Option<ControllerClient>, commit: &str, now: Timestamp) {
-    let Some(controller) = controller else {
-        return;
-    };
+fn trigger_sync(controller: ControllerClient, commit: &str, now: Timestamp) {
     let (mark, commit) = (format!("{}/{commit}", now.0), commit.to_owned());
     tokio::spawn(async move {
         if let Err(error) = controller.request_sync(&commit, &mark).await {

@@ -1,8 +1,9 @@
 //! Takes back lines of earlier commits, for a rollback or an undo.
 
-use super::difference::{differing_fields, is_checksum, is_derived};
+use super::difference::{differing_fields, is_derived, is_mark};
 use super::line_diff::operations;
-use super::search::{Search, has_other_charts, object_in, reached};
+use super::past::Version;
+use super::search::{KIND, Search, has_other_charts, object_in, reached};
 use super::{ACTION_ID_POINTER, LiveTarget};
 use crate::git::PastCommit;
 use crate::http::{array_at, text_at};
@@ -20,10 +21,6 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::ops::Range;
 
-/// Maximum number of earlier versions that are rendered.
-const VERSIONS_MAX: usize = 50;
-/// Maximum number of files that are brought back for one commit that deleted them.
-const DELETED_FILES_MAX: usize = 50;
 /// Maximum number of blocks of added lines whose deletion is rendered.
 const BLOCKS_MAX: usize = 32;
 /// Maximum number of an owner's changed fields that are tried one by one.
@@ -129,14 +126,6 @@ fn has_same_images(template: &Value, deployed: &Value) -> bool {
         })
 }
 
-/// A release, as the version of the files before it.
-struct Earlier {
-    commit: PastCommit,
-    files: Edits,
-    levels: Vec<Level>,
-    pointers: Vec<String>,
-}
-
 impl Search<'_> {
     fn apply(&self, hunks: &[&Hunk]) -> Edits {
         let mut by_path: BTreeMap<&str, Vec<&Hunk>> = BTreeMap::new();
@@ -208,7 +197,12 @@ impl Search<'_> {
     }
 
     /// Takes back as few lines of these files as give the object the fields.
-    fn take_back(&mut self, key: &Key, fields: &FieldsByPointer, earlier: &Edits) -> bool {
+    pub(super) fn take_back(
+        &mut self,
+        key: &Key,
+        fields: &FieldsByPointer,
+        earlier: &Edits,
+    ) -> bool {
         let changed = earlier
             .iter()
             .filter(|(path, text)| self.text(path) != **text);
@@ -240,8 +234,13 @@ impl Search<'_> {
                 open.extend([range.start..middle, middle..range.end]);
             }
         }
-        self.ways_to_apply(&chosen(&needed))
-            .iter()
+        // A manifest without its `kind` renders no object either, so that line alone must not go.
+        let ways = if fields.contains_key(KIND) {
+            vec![self.apply(&chosen(&needed))]
+        } else {
+            self.ways_to_apply(&chosen(&needed))
+        };
+        ways.iter()
             .any(|edits| self.attempt(key, fields, None, edits))
     }
 
@@ -278,78 +277,21 @@ impl Search<'_> {
         ways
     }
 
-    /// Returns the commits of the checkouts that the application reads, newest first.
-    fn history(&self) -> Vec<PastCommit> {
-        let (files, checkouts) = (self.files(), self.workspace.checkouts.iter());
-        let read = checkouts.filter(|one| {
-            files
-                .iter()
-                .any(|path| path.split('/').next() == Some(&one.folder))
-        });
-        let mut histories: Vec<_> = read
-            .map(|one| self.workspace.history(&one.folder))
-            .collect();
-        let mut merged = Vec::new();
-        histories.iter_mut().for_each(|one| one.reverse());
-        while let Some(commit) = histories
-            .iter_mut()
-            .max_by_key(|one| one.last().map(|commit| commit.at_s))
-            .and_then(Vec::pop)
-        {
-            merged.push(commit);
-        }
-        merged
-    }
-
-    fn add_earlier_files<'c>(
-        &self,
-        earlier: &mut Edits,
-        files: impl Iterator<Item = &'c (String, Option<String>)>,
-    ) {
-        for (path, blob) in files {
-            match blob.as_ref().map(|id| self.workspace.blob(path, id)) {
-                Some(None) => {}
-                text => drop(earlier.insert(path.clone(), text.flatten())),
-            }
-        }
-    }
-
     /// Finds the newest version with another pod template, and with the images of `revision`.
-    fn find_earlier(&mut self, key: &Key, revision: Option<&Value>) -> EditResult<Earlier> {
-        let (now, mut watched, mut files) = (self.levels.clone(), self.files(), Edits::new());
-        let (mut versions, mut is_newest) = (0, true);
-        for commit in self.history() {
-            let (own, others): (Vec<_>, Vec<_>) = commit
-                .files
-                .iter()
-                .partition(|(path, _)| watched.contains(path));
-            if own.is_empty() {
-                continue;
+    /// Also returns the pointers at which its template differs.
+    fn find_earlier(
+        &mut self,
+        key: &Key,
+        revision: Option<&Value>,
+    ) -> EditResult<(Version, Vec<String>)> {
+        let (now, mut walk, mut is_newest) = (self.levels.clone(), self.walk_back(), true);
+        while let Some(version) = self.next_version(&mut walk)? {
+            let earlier = object_in(&version.levels, key);
+            if earlier.is_null() {
+                break;
             }
-            let deleted = others
-                .into_iter()
-                .filter(|(path, _)| self.workspace.resolve(path).is_none());
-            self.add_earlier_files(
-                &mut files,
-                own.into_iter().chain(deleted.take(DELETED_FILES_MAX)),
-            );
-            versions += 1;
-            let levels = match self.render_with(&files) {
-                _ if versions > VERSIONS_MAX => break,
-                Ok(levels) if object_in(&levels, key).is_null() => break,
-                Ok(levels) => levels,
-                // The controller could not deploy such a version either.
-                Err(_) if self.workspace.was_rejected => continue,
-                Err(why) => {
-                    return Err(format!(
-                        "the version before commit {} cannot be rendered: {why}",
-                        &commit.id[..8]
-                    ));
-                }
-            };
-            watched.extend(levels.iter().flat_map(|level| level.files.iter().cloned()));
             let changed = self
-                .real_differences(&now, &levels)
+                .real_differences(&now, &version.levels)
                 .into_iter()
                 .filter(|one| one.key == *key);
             let pointers: Vec<_> = changed
@@ -359,7 +301,7 @@ impl Search<'_> {
             if pointers.iter().all(|at| *at == RESTARTED_AT_POINTER) {
                 continue;
             }
-            let trailers = parse_trailers(&commit.message);
+            let trailers = parse_trailers(&version.message);
             let is_rollback = trailers.act.as_deref() == Some(RemediationKind::Rollback.as_str())
                 && trailers.undoes.is_none();
             if std::mem::take(&mut is_newest) && is_rollback {
@@ -368,15 +310,8 @@ impl Search<'_> {
                         .to_owned(),
                 );
             }
-            if revision
-                .is_none_or(|one| has_same_images(value_at(object_in(&levels, key), TEMPLATE), one))
-            {
-                return Ok(Earlier {
-                    commit,
-                    files,
-                    levels,
-                    pointers,
-                });
+            if revision.is_none_or(|one| has_same_images(value_at(earlier, TEMPLATE), one)) {
+                return Ok((version, pointers));
             }
         }
         Err("the branch's history has no other pod template that fits the revision".to_owned())
@@ -396,36 +331,32 @@ impl Search<'_> {
         }) {
             return Err("git has other images than the cluster: sync it first".to_owned());
         }
-        let Earlier {
-            commit,
-            files,
-            levels,
-            pointers,
-        } = self.find_earlier(key, live.revision.as_ref())?;
-        let name = format!("commit {}", &commit.id[..8]);
+        let (version, pointers) = self.find_earlier(key, live.revision.as_ref())?;
+        let name = version.name();
+        let (files, levels) = (&version.files, &version.levels);
         let without = |is_left: fn(&str) -> bool| {
             values_at(
-                object_in(&levels, key),
+                object_in(levels, key),
                 pointers.iter().filter(|at| !is_left(at)),
             )
         };
-        let all = without(|at| is_checksum(at) || at.ends_with("chart"));
+        let all = without(is_mark);
         let mut fields = without(|at| is_derived(at) || at == RESTARTED_AT_POINTER);
         let mut note = format!("This takes back its lines of {name}.");
         self.may_change_chart = true;
         if fields.is_empty() {
             fields = without(|_| false);
-            if !has_other_charts(&self.levels, &levels) || !self.take_back(key, &fields, &files) {
+            if !has_other_charts(&self.levels, levels) || !self.take_back(key, &fields, files) {
                 return Err(format!(
                     "{name} changed its configuration, but not its containers: revert that commit"
                 ));
             }
-        } else if all != fields && self.take_back(key, &all, &files) {
+        } else if all != fields && self.take_back(key, &all, files) {
             fields = all;
-        } else if !self.take_back(key, &fields, &files) {
+        } else if !self.take_back(key, &fields, files) {
             // The lines are shared, but an overlay can still override them.
             let obstacle = self.obstacle.take();
-            if !self.override_release(key, &fields, &levels) {
+            if !self.override_release(key, &fields, levels) {
                 self.set_fields(key, &fields).map_err(|why| {
                     format!("{name} made the release, but {}", obstacle.unwrap_or(why))
                 })?;
@@ -434,11 +365,17 @@ impl Search<'_> {
                 "This sets the values that it had before {name}, because Picket cannot take back only its lines of that commit."
             );
         }
+        self.check_dependencies(key, &version)?;
+        Ok((fields, note))
+    }
+
+    /// Fails if the workload's pods need an object that only the earlier version has.
+    pub(super) fn check_dependencies(&self, key: &Key, earlier: &Version) -> EditResult<()> {
         let (template, last) = (
             value_at(self.object(key), TEMPLATE).to_string(),
             self.levels.len() - 1,
         );
-        let mut gone = levels[last]
+        let mut gone = earlier.levels[last]
             .objects
             .keys()
             .filter(|one| !self.levels[last].objects.contains_key(one));
@@ -452,27 +389,11 @@ impl Search<'_> {
             gone.find(|one| is_mountable(one) && template.contains(&format!("\"{}\"", one.name)))
         {
             return Err(format!(
-                "the earlier pods need {gone}, which git no longer has: revert {name}"
+                "the earlier pods need {gone}, which git no longer has: revert {}",
+                earlier.name()
             ));
         }
-        Ok((fields, note))
-    }
-
-    /// Renders the object as it was before these commits, which are the newest ones.
-    fn object_before(&mut self, key: &Key, commits: &[PastCommit]) -> EditResult<Value> {
-        let (mut files, mut read) = (Edits::new(), self.files());
-        // An earlier version may read further files, which have changed too.
-        loop {
-            let changed = commits.iter().flat_map(|commit| &commit.files);
-            let needed = changed
-                .filter(|(path, _)| read.contains(path) || self.workspace.resolve(path).is_none());
-            self.add_earlier_files(&mut files, needed);
-            let (levels, known) = (self.render_with(&files)?, read.len());
-            read.extend(levels.iter().flat_map(|level| level.files.iter().cloned()));
-            if read.len() == known {
-                return Ok(object_in(&levels, key).clone());
-            }
-        }
+        Ok(())
     }
 
     /// Returns the receipt with the true values. `commits` ends with the action's own.
@@ -483,9 +404,11 @@ impl Search<'_> {
         commits: &[PastCommit],
     ) -> EditResult<Receipt> {
         let pointers = receipt.masked_pointers();
-        let before = self.object_before(key, commits)?;
-        let after = self.object_before(key, &commits[..commits.len() - 1])?;
-        let found = receipt.unmasked(values_at(&before, &pointers), values_at(&after, &pointers));
+        let before = self.render_before(commits)?;
+        let after = self.render_before(&commits[..commits.len() - 1])?;
+        let [before, after] =
+            [before, after].map(|levels| values_at(object_in(&levels, key), &pointers));
+        let found = receipt.unmasked(before, after);
         if found.shown_fields() != receipt.shown_fields() {
             return Err(format!(
                 "the branch's history no longer gives the earlier values: revert commit {:.8} \
@@ -498,26 +421,9 @@ impl Search<'_> {
 
     /// Restores the fields of an action, which must be Picket's last change of the object [M5].
     pub(super) fn undo(&mut self, key: &Key, receipt: &Receipt) -> EditResult<FieldsByPointer> {
-        let history = self.history();
-        let at = history
-            .iter()
-            .position(|commit| commit.id == receipt.resource_version_after);
-        let at = at.ok_or("the action's commit is not on the branch any more")?;
-        let (own, stamp) = (
-            parse_trailers(&history[at].message),
-            receipt.after.get(ACTION_ID_POINTER),
-        );
-        if own.action_id.is_none() || own.action_id.as_deref() != stamp.and_then(Value::as_str) {
-            return Err("the action's commit does not have the receipt's stamp".to_owned());
-        }
-        if history[..at]
-            .iter()
-            .any(|later| parse_trailers(&later.message).target == own.target)
-        {
-            return Err("another action has changed it since".to_owned());
-        }
+        let commits = self.commits_since(receipt)?;
         let receipt = if receipt.is_masked() {
-            self.unmask(key, receipt, &history[..=at])?
+            self.unmask(key, receipt, &commits)?
         } else {
             receipt.clone()
         };
@@ -536,7 +442,7 @@ impl Search<'_> {
             return Ok(before);
         }
         let mut files = Edits::new();
-        self.add_earlier_files(&mut files, history[at].files.iter());
+        self.add_earlier_files(&mut files, commits[commits.len() - 1].files.iter());
         self.may_change_chart = true;
         self.may_change_followers = true;
         if !self.take_back(key, &before, &files) {

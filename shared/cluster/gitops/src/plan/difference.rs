@@ -94,8 +94,13 @@ fn metadata_key(pointer: &str, map: &str) -> Option<String> {
     }
 }
 
-pub(super) fn is_checksum(pointer: &str) -> bool {
+fn is_checksum(pointer: &str) -> bool {
     metadata_key(pointer, "annotations").is_some_and(|key| is_checksum_key(&key))
+}
+
+/// Returns true for a checksum or a chart's version, which no value sets by itself.
+pub(super) fn is_mark(pointer: &str) -> bool {
+    is_checksum(pointer) || (pointer.contains("/metadata/") && pointer.ends_with("chart"))
 }
 
 pub(super) fn is_version_label(pointer: &str) -> bool {

@@ -1,15 +1,18 @@
 //! Masks a diff before it leaves the cluster. Any value in a file may become a variable or an
 //! argument, so a line keeps its keys, and only those values that are known to be harmless.
 
+use super::RESTART_TIME;
 use super::candidates::plain;
 use super::patch_text::{COMMIT_TIME, SECRET_LINE};
 use crate::yaml;
+use picket_core::change::{FieldValue, PathStep};
 use picket_core::outcome::Receipt;
 use picket_core::quantity;
+use picket_core::steps::ObjectStep;
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
 
-const HIDDEN: &str = "(hidden)";
+pub(super) const HIDDEN: &str = "(hidden)";
 const HEADER_STARTS: [&str; 6] = [
     "--- a/",
     "+++ b/",
@@ -24,16 +27,69 @@ const SHOWN_KEY_ENDS: [&str; 4] = ["image", "tag", "version", "revision"];
 /// Enough for replicas, ports and sizes, and too few for a password.
 const FIGURE_DIGITS_MAX: usize = 4;
 
-/// The values that the receipt of a change shows anyway.
-pub(super) struct HarmlessValues(BTreeSet<String>);
+pub(super) fn has_hidden_values(step: &ObjectStep) -> bool {
+    let mut values = step
+        .edits
+        .iter()
+        .flat_map(|edit| [&edit.from, edit.to.shown()]);
+    values.any(|value| matches!(value, FieldValue::Redacted(_)))
+}
+
+/// The values that the ledger shows anyway.
+pub(super) struct HarmlessValues {
+    values: BTreeSet<String>,
+    /// Set for a restore of hidden values. Any key of a file may hold one, so apart from `values`
+    /// only these names are shown.
+    only_names: Option<BTreeSet<String>>,
+}
 
 impl HarmlessValues {
+    fn new() -> Self {
+        Self {
+            values: [COMMIT_TIME.to_owned()].into(),
+            only_names: None,
+        }
+    }
+
     pub(super) fn of(receipt: &Receipt) -> Self {
-        let mut values = Self([COMMIT_TIME.to_owned()].into());
+        let mut values = Self::new();
         for fields in receipt.shown_fields() {
             fields.values().for_each(|value| values.add(value));
         }
         values
+    }
+
+    pub(super) fn of_steps(steps: &[ObjectStep]) -> Self {
+        let mut values = Self::new();
+        values.add(&json!(RESTART_TIME));
+        let mut names = BTreeSet::new();
+        for step in steps {
+            names.extend([step.object.kind.clone(), step.object.name.clone()]);
+            for edit in &step.edits {
+                for side in [&edit.from, edit.to.shown()] {
+                    values.add(&side.parsed().unwrap_or_default());
+                }
+                for part in &edit.path.0 {
+                    if let PathStep::Item { value, .. } = part {
+                        names.insert(value.clone());
+                    }
+                }
+            }
+        }
+        values.only_names = steps.iter().any(has_hidden_values).then_some(names);
+        values
+    }
+
+    /// Returns true if the value has no part that the ledger does not show.
+    pub(super) fn cover(&self, value: &Value) -> bool {
+        match value {
+            Value::Null => true,
+            Value::Object(fields) => fields.values().all(|inner| self.cover(inner)),
+            Value::Array(items) => items.iter().all(|item| self.cover(item)),
+            _ => plain(value)
+                .lines()
+                .all(|line| self.values.contains(line.trim())),
+        }
     }
 
     fn add(&mut self, value: &Value) {
@@ -44,7 +100,7 @@ impl HarmlessValues {
                 let text = plain(value);
                 // A file may set only the tag of an image.
                 let parts = text.lines().chain(text.rsplit(':').take(1));
-                self.0.extend(parts.map(|part| part.trim().to_owned()));
+                self.values.extend(parts.map(|part| part.trim().to_owned()));
             }
         }
     }
@@ -66,7 +122,7 @@ impl HarmlessValues {
 
     fn mask_content(&self, content: &str) -> String {
         let is_layout = content.chars().all(|c| "{}[],- ".contains(c));
-        if is_layout || content == SECRET_LINE || self.0.contains(content) {
+        if is_layout || content == SECRET_LINE || self.values.contains(content) {
             return content.to_owned();
         }
         // A comment may hold the previous password.
@@ -99,20 +155,23 @@ impl HarmlessValues {
                     .collect()
             }
             Value::Array(items) => items.iter().map(|item| self.mask_value("", item)).collect(),
-            Value::Null | Value::Bool(_) => value.clone(),
-            Value::String(_) | Value::Number(_) if self.is_shown(key, &plain(value)) => {
-                value.clone()
-            }
+            Value::Null => Value::Null,
+            Value::Bool(_) if self.only_names.is_none() => value.clone(),
+            _ if !value.is_object() && self.is_shown(key, &plain(value)) => value.clone(),
             _ => json!(HIDDEN),
         }
     }
 
     fn is_shown(&self, key: &str, text: &str) -> bool {
         let key = key.to_lowercase();
+        if let Some(names) = &self.only_names {
+            return (key != "value" && self.values.contains(text))
+                || (SHOWN_KEYS.contains(&key.as_str()) && names.contains(text));
+        }
         let is_figure = quantity::parse(text).is_some()
             && text.matches(char::is_numeric).count() <= FIGURE_DIGITS_MAX;
         text.is_empty()
-            || self.0.contains(text)
+            || self.values.contains(text)
             || SHOWN_KEYS.contains(&key.as_str())
             || SHOWN_KEY_ENDS.iter().any(|end| key.ends_with(end))
             || (key == "path" && text.starts_with("/spec/"))

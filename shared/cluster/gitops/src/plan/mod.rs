@@ -2,14 +2,17 @@
 
 mod backward;
 mod candidates;
+mod defaults;
 mod deployer;
 mod difference;
 mod fields;
 mod line_diff;
 mod locate;
 mod masked_diff;
+mod past;
 mod patch_text;
 mod readers;
+mod restore;
 mod revert;
 mod search;
 mod together;
@@ -21,6 +24,7 @@ pub(crate) use difference::differing_fields;
 pub(crate) use fields::{fields_for_action, rfc3339};
 pub(crate) use locate::{Found, Locator};
 pub(crate) use patch_text::applicable_diff;
+pub(crate) use restore::{StepTarget, plan_steps};
 pub(crate) use together::{Proven, plan_together};
 
 use crate::git::FileChange;
@@ -36,7 +40,9 @@ use picket_core::ports::TargetSnapshot;
 use picket_core::proposal::Work;
 use picket_core::quantity;
 use picket_core::quarantine::{PodSelector, lifted_policy_spec, policy_name};
-use search::{Search, has_other_charts, object_in};
+use picket_core::steps::Operation;
+use picket_sealing::ActuatorKey;
+use search::{Search, object_in};
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
 
@@ -80,6 +86,10 @@ struct Outcome {
     /// The renderings before and after the edits.
     levels: [Vec<Level>; 2],
     needs_approval: bool,
+    /// This field and the next two are only for a restore, whose `before` and `after` are empty.
+    steps: Vec<Receipt>,
+    harmless: Option<HarmlessValues>,
+    key: Option<ActuatorKey>,
 }
 
 /// A proven edit.
@@ -90,6 +100,8 @@ pub(crate) struct Plan {
     pub changes: Vec<FileChange>,
     pub before: FieldsByPointer,
     pub after: FieldsByPointer,
+    /// For a restore: the object and the fields of each step.
+    pub steps: Vec<Receipt>,
     /// The unified diff, without the secrets that can be recognised.
     pub diff: String,
     /// The diff for the ledger.
@@ -104,24 +116,37 @@ pub(crate) struct Plan {
     pub files: BTreeSet<String>,
 }
 
-/// Returns the object that an action changes.
-pub(crate) fn target_object(action: &Action) -> ObjectRef {
-    let (service, workload) = (&action.service, workload_key(action));
-    let (kind, name) = match &action.remediation {
-        Remediation::ExpandVolume { claim, .. } => ("PersistentVolumeClaim", claim.clone()),
-        Remediation::RenewCertificate { secret } => ("Secret", secret.clone()),
-        Remediation::SetReplicaBounds { autoscaler, .. } => {
-            ("HorizontalPodAutoscaler", autoscaler.clone())
+impl Plan {
+    /// Adds the edit of another application, which was found in the files as this edit leaves them.
+    pub(crate) fn append(&mut self, later: Self) {
+        let is_replaced = |own: &FileChange| later.changes.iter().any(|new| new.path == own.path);
+        self.changes.retain(|own| !is_replaced(own));
+        self.changes.extend(later.changes);
+        self.steps.extend(later.steps);
+        self.diff += &later.diff;
+        self.masked_diff += &later.masked_diff;
+        self.digest = Digest::of(format!("{} {}", self.digest.0, later.digest.0).as_bytes());
+        self.needs_approval |= later.needs_approval;
+        for note in later.notes {
+            if !self.notes.contains(&note) {
+                self.notes.push(note);
+            }
         }
-        Remediation::Quarantine => ("NetworkPolicy", policy_name(&service.name)),
-        Remediation::RevertChange { revert } => (&*revert.object.kind, revert.object.name.clone()),
-        _ => (&*workload.kind, workload.name.clone()),
-    };
-    ObjectRef {
-        kind: format!("{GIT_KIND_PREFIX}{kind}"),
-        namespace: service.namespace.clone(),
-        name,
     }
+}
+
+/// Returns the objects that an action changes, as manifests.
+pub(crate) fn manifests_of(action: &Action) -> Vec<ObjectRef> {
+    let mut objects = action.objects();
+    for object in &mut objects {
+        object.kind.insert_str(0, GIT_KIND_PREFIX);
+    }
+    objects
+}
+
+/// Returns the first of them, which snapshots and receipts name.
+pub(crate) fn first_manifest(action: &Action) -> ObjectRef {
+    manifests_of(action).into_iter().next().unwrap_or_default()
 }
 
 fn workload_key(action: &Action) -> Key {
@@ -137,24 +162,30 @@ fn workload_key(action: &Action) -> Key {
     }
 }
 
-fn target_key(action: &Action) -> Key {
+pub(crate) fn target_key(action: &Action) -> Key {
     let ObjectRef {
         kind,
         namespace,
         name,
-    } = target_object(action);
+    } = action.objects().into_iter().next().unwrap_or_default();
     Key {
-        kind: kind.trim_start_matches(GIT_KIND_PREFIX).to_owned(),
+        kind,
         namespace,
         name,
     }
 }
 
-/// Returns the object whose application gets the edit. A quarantine's policy is new.
+/// Returns true for one step that brings a deleted object back.
+pub(crate) fn is_creation(action: &Action) -> bool {
+    matches!(action.remediation.steps(), [step] if step.operation == Operation::Create)
+}
+
+/// Returns the object whose application gets the edit. No application has a new object yet.
 pub(crate) fn anchor_key(action: &Action) -> Key {
-    match action.remediation {
-        Remediation::Quarantine => workload_key(action),
-        _ => target_key(action),
+    if is_creation(action) || action.remediation == Remediation::Quarantine {
+        workload_key(action)
+    } else {
+        target_key(action)
     }
 }
 
@@ -168,10 +199,10 @@ pub(crate) fn ensure_supported(work: &Work) -> EditResult<()> {
         _ if action.replaces_pods() && workload_key(action).kind == "Rollout" => {
             Err("Picket does not replace the pods of an Argo Rollout through git; edit its manifest yourself".to_owned())
         }
-        (Work::Undo { .. }, _) if action.kind().reversibility() == Reversibility::None => {
+        (Work::Undo { .. }, _) if action.effects().undo == Reversibility::None => {
             Err(format!("{} cannot be undone", action.kind()))
         }
-        (Work::Undo { receipt, .. }, _) if receipt.object != target_object(action) => {
+        (Work::Undo { receipt, .. }, _) if receipt.object != first_manifest(action) => {
             Err("the receipt belongs to another object".to_owned())
         }
         _ => Ok(()),
@@ -337,26 +368,10 @@ pub(crate) fn plan(
         )?;
     }
     let end = search.levels.clone();
-    let changed = search.real_differences(&start, &end).into_iter();
-    let restarted = changed
-        .filter(|one| one.pointer.starts_with("/spec/template") && one.key != workload_key(action));
-    let restarted: BTreeSet<_> = restarted.map(|one| one.key.to_string()).collect();
-    let needs_approval =
-        has_other_charts(&start, &end) || !restarted.is_empty() || !search.followers.is_empty();
+    let side_effects = search.side_effects(&[workload_key(action)]);
+    let needs_approval = !side_effects.is_empty();
     notes.extend(search.range_warnings());
-    notes.extend(
-        search.followers.iter().map(|name| {
-            format!("It also changes {name}, which follows the container's resources.")
-        }),
-    );
-    if has_other_charts(&start, &end) {
-        notes.push("It changes the version of a chart, so the diff shows all that the chart renders differently.".to_owned());
-    }
-    notes.extend(
-        restarted
-            .iter()
-            .map(|other| format!("It also replaces the pods of {other}.")),
-    );
+    notes.extend(side_effects);
     let (before, after) = (
         values_at(old, fields.keys()),
         values_at(object_in(&end, &key), fields.keys()),
@@ -368,6 +383,7 @@ pub(crate) fn plan(
         notes,
         levels: [start, end],
         needs_approval,
+        ..Outcome::default()
     };
     finish(workspace, outcome)
 }
@@ -394,24 +410,30 @@ fn finish(workspace: &Workspace, outcome: Outcome) -> EditResult<Plan> {
         notes,
         levels,
         needs_approval,
+        steps,
+        harmless,
+        key,
     } = outcome;
     let path = edits
         .keys()
         .next()
-        .filter(|_| before != after)
+        .filter(|_| before != after || !steps.is_empty())
         .ok_or("already in the desired state")?;
     let (diff, changed) = patch_text::describe(workspace, &edits, &levels);
-    let harmless = HarmlessValues::of(&Receipt {
-        before: before.clone(),
-        after: after.clone(),
-        ..Receipt::default()
+    let harmless = harmless.unwrap_or_else(|| {
+        HarmlessValues::of(&Receipt {
+            before: before.clone(),
+            after: after.clone(),
+            ..Receipt::default()
+        })
     });
-    // A digest of a hidden value would let anyone test guesses. The notes stand for those values,
-    // because they name the commit from which a rollback takes them.
-    let mut covered = harmless.mask(&changed);
-    if covered != changed {
-        covered += &notes.concat();
-    }
+    // A plain digest of a hidden value would let anyone test guesses. Without a key, the notes stand
+    // for those values, because they name the commit from which a rollback takes them.
+    let covered = match (key, harmless.mask(&changed)) {
+        (Some(key), _) => key.digest(changed.as_bytes()),
+        (None, masked) if masked != changed => masked + &notes.concat(),
+        (None, masked) => masked,
+    };
     let change = |(path, text): (&String, &Option<String>)| FileChange {
         path: shown(path).to_owned(),
         mode: match text {
@@ -436,6 +458,7 @@ fn finish(workspace: &Workspace, outcome: Outcome) -> EditResult<Plan> {
         path: path.clone(),
         before,
         after,
+        steps,
         masked_diff: harmless.mask(&diff),
         diff,
         digest: Digest::of(covered.as_bytes()),

@@ -7,7 +7,7 @@ use crate::pointer::{FieldsByPointer, set_at_pointer, value_at};
 use crate::render::{App, Edits, Key, Level, Workspace, shown};
 use crate::yaml::EditResult;
 use serde_json::Value;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 /// The fields of an owner's `spec` whose effect rendering shows. It cannot judge others, such as `prune`.
@@ -30,14 +30,21 @@ const RENDERED_FIELDS: [&str; 16] = [
     "valuesFrom",
 ];
 
+/// Among the wanted fields, it says that the object must appear, or vanish if it is `null`.
+pub(super) const KIND: &str = "/kind";
+
 pub(super) struct Search<'a> {
     pub workspace: &'a mut Workspace,
     pub app: App,
+    /// The rendering without edits.
+    pub start: Vec<Level>,
     /// The edits that were kept.
     pub edits: Edits,
     /// The rendering with these edits.
     pub levels: Vec<Level>,
     pub readers: Readers,
+    /// The wanted fields of all objects of a change, because one line may set those of several.
+    pub wanted: BTreeMap<Key, FieldsByPointer>,
     /// True if an edit that changes the version of a chart may change all that the chart renders.
     pub may_change_chart: bool,
     /// True if an edit may also change the [`followers`] of a container's resources.
@@ -106,8 +113,10 @@ impl<'a> Search<'a> {
             readers: Readers::find(workspace, &levels),
             workspace,
             app,
+            start: levels.clone(),
             edits: Edits::new(),
             levels,
+            wanted: BTreeMap::new(),
             may_change_chart: false,
             may_change_followers: false,
             followers: BTreeSet::new(),
@@ -189,7 +198,7 @@ impl<'a> Search<'a> {
     }
 
     /// Keeps the edits if they give the object the field `needed`, or else all fields, and change
-    /// nothing but these fields.
+    /// nothing but these fields and those in [`Self::wanted`].
     pub(super) fn attempt(
         &mut self,
         key: &Key,
@@ -200,13 +209,19 @@ impl<'a> Search<'a> {
         let Ok(after) = self.render_with(more) else {
             return false;
         };
-        let reached = reached(object_in(&after, key), fields);
-        if !needed.map_or(reached.len() == fields.len(), |pointer| {
-            reached.contains_key(pointer)
+        let own = reached(object_in(&after, key), fields);
+        if !needed.map_or(own.len() == fields.len(), |pointer| {
+            own.contains_key(pointer)
         }) {
             return false;
         }
-        if let Err(why) = self.check(&[(key, &reached)], &after, more) {
+        let mut changes = self.wanted.clone();
+        for (other, wanted) in &mut changes {
+            *wanted = reached(object_in(&after, other), wanted);
+        }
+        changes.entry(key.clone()).or_default().extend(own);
+        let changes: Vec<_> = changes.iter().collect();
+        if let Err(why) = self.check(&changes, &after, more) {
             self.obstacle.get_or_insert(why);
             return false;
         }
@@ -251,7 +266,11 @@ impl<'a> Search<'a> {
                 old => old,
             };
             let objects = &mut expected[after.len() - 1].objects;
-            objects.insert(key.clone(), Arc::new(with_fields(object, fields)));
+            if object.is_null() || fields.get(KIND).is_some_and(Value::is_null) {
+                objects.remove(key);
+            } else {
+                objects.insert(key.clone(), Arc::new(with_fields(object, fields)));
+            }
         }
         let mut levels = expected.iter().zip(after);
         let level_of_chart = levels.position(|(one, other)| one.charts != other.charts);
@@ -284,7 +303,7 @@ impl<'a> Search<'a> {
             ));
         }
         self.readers
-            .check(self.workspace, &edits, &self.levels, after)?;
+            .check(self.workspace, &edits, &self.start, after)?;
         self.followers.extend(following);
         Ok(())
     }

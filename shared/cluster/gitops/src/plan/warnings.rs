@@ -1,9 +1,11 @@
 //! What the reader of a diff must know, because something outside git may overtake it.
 
 use super::deployer::OVERRIDE_FILE;
-use super::search::Search;
-use crate::render::{Chart, Part, Root, name_of};
+use super::search::{Search, has_other_charts};
+use crate::render::{Chart, Key, Part, Root, name_of};
 use crate::versions::is_range;
+use picket_core::masking::TEMPLATE;
+use std::collections::BTreeSet;
 
 impl Search<'_> {
     /// Warns of a tool that would commit the release of a rollback again.
@@ -41,6 +43,34 @@ impl Search<'_> {
         Some(format!(
             "{tool} may deploy the newer image again, so {remedy}."
         ))
+    }
+
+    /// Names what the kept edits change beyond the intended fields. `own` are the workloads whose pods
+    /// the action is meant to replace.
+    pub(super) fn side_effects(&mut self, own: &[Key]) -> Vec<String> {
+        let follower = |name: &String| {
+            format!("It also changes {name}, which follows the container's resources.")
+        };
+        let mut notes: Vec<_> = self.followers.iter().map(follower).collect();
+        if has_other_charts(&self.start, &self.levels) {
+            notes.push("It changes the version of a chart, so the diff shows all that the chart renders differently.".to_owned());
+        }
+        for other in self.restarted_workloads() {
+            if !own.contains(&other) {
+                notes.push(format!("It also replaces the pods of {other}."));
+            }
+        }
+        notes
+    }
+
+    /// Returns the workloads whose pod template the kept edits change.
+    pub(super) fn restarted_workloads(&mut self) -> BTreeSet<Key> {
+        let (start, end) = (self.start.clone(), self.levels.clone());
+        let changed = self.real_differences(&start, &end).into_iter();
+        changed
+            .filter(|difference| difference.pointer.starts_with(TEMPLATE))
+            .map(|difference| difference.key)
+            .collect()
     }
 
     /// Names the charts whose deployed version is unknown.

@@ -444,8 +444,8 @@ impl Workspace {
     }
 
     /// Makes an edit part of the files that later searches read.
-    pub(crate) fn keep(&mut self, path: &str, text: &str) -> EditResult<()> {
-        self.write(path, Some(text))?;
+    pub(crate) fn keep(&mut self, path: &str, text: Option<&str>) -> EditResult<()> {
+        self.write(path, text)?;
         self.replaced.clear();
         self.builds = Builds::default();
         self.declared = Vec::new().into();

@@ -4,6 +4,7 @@ use super::{
     ControllerKind, ControllerSettings, ForgeKind, ForgeSettings, GitOpsEntry, GitOpsSettings,
     GitTransport, Repository,
 };
+use json_patch::jsonptr::Pointer;
 use std::collections::BTreeSet;
 use std::fmt;
 
@@ -207,7 +208,7 @@ impl GitOpsEntry {
                 .map(|container| &container.resources);
             for pointer in resources.chain([&values.replicas, &values.pod_annotations]) {
                 check.report_if(
-                    !pointer.is_empty() && !pointer.starts_with('/'),
+                    Pointer::parse(pointer).is_err(),
                     &key,
                     &format!("`{pointer}` must be a JSON pointer, such as `/cart/replicaCount`"),
                 );

@@ -383,10 +383,11 @@ async fn syncs_no_other_application_and_no_commit_that_waits() {
     mock.repository
         .commit("elsewhere", &[("README.md", "two carts\n")]);
     let before = executor.prepare_scale().await.unwrap();
-    assert_eq!(before.content["sync"], json!(["argocd", "shop"]));
+    assert_eq!(before.content["syncs"], json!([["argocd", "shop"]]));
     mock.repository.commit_cart(&cart_manifest(3, 3));
     let error = executor.prepare_scale().await.unwrap_err();
     assert!(error.to_string().contains("nobody has synced"), "{error}");
     mock.show(json!({"status": {"resources": []}}));
-    assert!(executor.prepare_scale().await.unwrap().content["sync"].is_null());
+    let before = executor.prepare_scale().await.unwrap();
+    assert_eq!(before.content["syncs"], json!([]));
 }

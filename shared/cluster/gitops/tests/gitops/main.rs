@@ -13,6 +13,7 @@ mod helm;
 mod layouts;
 mod local_patch;
 mod repository;
+mod restores;
 mod reverts;
 mod routes;
 mod server;

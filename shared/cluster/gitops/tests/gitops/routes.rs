@@ -10,6 +10,7 @@ use picket_core::outcome::{ObjectRef, Receipt};
 use picket_core::ports::{
     ActionEffectStatus, PortError, PortResult, RemediationExecutor, TargetInspector, TargetSnapshot,
 };
+use picket_core::preview::STEP_DRY_RUN;
 use picket_core::proposal::Work;
 use picket_core::scope::FencingToken;
 use picket_core::time::Timestamp;
@@ -26,6 +27,8 @@ pub struct MockClusterExecutor {
     /// The pod template of the revision to roll back to.
     revision: Value,
     pub owners: Vec<Value>,
+    /// The objects that the steps of a restore name.
+    pub objects: Vec<Value>,
     prepares: PortResult<Value>,
     /// The role can read the target, but not write it.
     is_read_only: bool,
@@ -38,6 +41,7 @@ impl MockClusterExecutor {
         Self {
             revision: Value::Null,
             owners: Vec::new(),
+            objects: Vec::new(),
             prepares,
             is_read_only: false,
             fences: Ok(()),
@@ -63,8 +67,26 @@ impl TargetInspector for MockClusterExecutor {
         Ok(self.owners.clone())
     }
 
-    async fn inspect(&self, _: &Work) -> PortResult<TargetSnapshot> {
+    async fn workloads(&self) -> PortResult<Vec<Value>> {
+        Ok(self.objects.clone())
+    }
+
+    async fn inspect(&self, work: &Work) -> PortResult<TargetSnapshot> {
         let target = self.prepares.clone()?;
+        if let [step] = work.action().remediation.steps() {
+            let (kind, name) = (&step.object.kind, &step.object.name);
+            let mut objects = self.objects.iter();
+            let target =
+                objects.find(|one| one["kind"] == *kind && one["metadata"]["name"] == *name);
+            let run =
+                json!({"before": {"field": 2}, "after": {"field": 1}, "digest": step.digest()});
+            return Ok(TargetSnapshot {
+                object: work.action().objects().remove(0),
+                resource_version: "12".into(),
+                token: None,
+                content: json!({ "target": target, STEP_DRY_RUN: run }),
+            });
+        }
         Ok(TargetSnapshot {
             object: Self::target_ref(),
             resource_version: "12".into(),

@@ -23,6 +23,7 @@ async fn prepare_rejects_impossible_actions() {
             (scale(1, 2), "but had 1"),
             (Remediation::Rollback { to_revision: 1 }, supported),
             (Remediation::Quarantine, supported),
+            (Remediation::Change { steps: Vec::new() }, supported),
         ] {
             let work = fixture.action_on_target(remediation);
             assert_refused(&fixture.executor().prepare(&work).await, word);
