@@ -2,7 +2,7 @@
 //! certificate is there, so the checks of the hub would fail although nothing is wrong.
 
 use super::report::CheckResult;
-use super::{clusters, with_timeout};
+use super::{clusters, restores, with_timeout};
 use crate::setup::wiring::Wiring;
 use crate::setup::wiring::current_user;
 use picket_core::config::Cluster;
@@ -29,6 +29,7 @@ pub fn is_apart_from_hub(wiring: &Wiring) -> bool {
 
 pub async fn check_own_roles(wiring: &Wiring) -> Vec<CheckResult> {
     let mut checks = Vec::new();
+    let opted_in = &wiring.config.history.config_map_namespaces;
     for cluster in &wiring.config.mesh.clusters {
         let roles = roles_here(wiring, cluster);
         for role in &roles {
@@ -36,12 +37,13 @@ pub async fn check_own_roles(wiring: &Wiring) -> Vec<CheckResult> {
         }
         match roles.first() {
             Some(Principal::Observer(_)) => {
-                checks.extend(clusters::check_cluster(cluster, &[]).await)
+                checks.extend(clusters::check_cluster(cluster, opted_in, &[]).await)
             }
             // The actuator's account may not read what the observer reads.
             Some(_) => checks.extend([
                 clusters::check_write_access(cluster).await,
                 clusters::check_fencing(cluster).await,
+                restores::check_rights(cluster, opted_in).await,
             ]),
             None => checks.push(CheckResult::failed(
                 "certificates",

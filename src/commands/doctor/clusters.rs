@@ -4,7 +4,7 @@
 
 use super::blind_spots::is_prometheus_unread;
 use super::report::CheckResult;
-use super::with_timeout;
+use super::{restores, with_timeout};
 use crate::setup::prometheus::{AUTOMATIC_URL, PrometheusConnection};
 use crate::setup::wiring;
 use picket_core::blind_spot::BlindSpot;
@@ -14,8 +14,12 @@ use picket_kubernetes::FenceEnforcement;
 use picket_prometheus::Prometheus;
 use std::path::Path;
 
-/// Runs all checks for one cluster.
-pub async fn check_cluster(cluster: &Cluster, spots: &[BlindSpot]) -> Vec<CheckResult> {
+/// Runs all checks for one cluster. `opted_in` are the namespaces whose ConfigMaps Picket may read.
+pub async fn check_cluster(
+    cluster: &Cluster,
+    opted_in: &[String],
+    spots: &[BlindSpot],
+) -> Vec<CheckResult> {
     let mut checks = vec![
         check_read_access(cluster).await,
         check_watch_access(cluster).await,
@@ -29,7 +33,10 @@ pub async fn check_cluster(cluster: &Cluster, spots: &[BlindSpot]) -> Vec<CheckR
         checks.extend([
             check_write_access(cluster).await,
             check_fencing(cluster).await,
+            restores::check_rights(cluster, opted_in).await,
         ]);
+    } else {
+        checks.extend(restores::check_key(cluster).await);
     }
     if !cluster.prometheus_url.is_empty() {
         let is_unread = is_prometheus_unread(spots, &cluster.name.as_str().into());

@@ -10,6 +10,7 @@ mod models;
 mod people;
 mod report;
 mod requests;
+mod restores;
 mod roles;
 
 use crate::setup::config_file::find_unset_variables;
@@ -114,8 +115,9 @@ async fn check_all(wiring: &Wiring) -> Vec<CheckResult> {
     checks.push(mesh::check_embedding_model(
         &wiring.config.diagnostics.rag.embedding_model,
     ));
+    let opted_in = &wiring.config.history.config_map_namespaces;
     for cluster in &wiring.config.mesh.clusters {
-        checks.extend(clusters::check_cluster(cluster, &spots).await);
+        checks.extend(clusters::check_cluster(cluster, opted_in, &spots).await);
     }
     checks
 }

@@ -1,7 +1,7 @@
 //! Changes that operators made to solve a problem. They are independent evidence for or against
 //! Picket's proposal, because Picket did not prompt them (docs/concepts/autonomy.md).
 
-use crate::action::Remediation;
+use crate::action::{Remediation, RemediationKind};
 use crate::ports::Readings;
 use crate::requests::RequestChange;
 use crate::time::Timestamp;
@@ -156,6 +156,11 @@ pub fn change_agrees_with_proposal(proposed: &Remediation, change: &ForeignChang
         // Advice stays open for weeks, in which releases come and go.
         (Remediation::SetRequests { .. }, _) => None,
         (Remediation::Rollback { .. }, ForeignChange::RolledBack) => Some(true),
+        (Remediation::Change { steps }, ForeignChange::RolledBack) => Some(
+            steps
+                .iter()
+                .any(|step| step.touched_kinds().contains(&RemediationKind::Rollback)),
+        ),
         (_, ForeignChange::RolledBack) => Some(false),
         (Remediation::SetMemoryLimit { .. }, ForeignChange::MemoryLimit { from, to }) => {
             Some(to > from)

@@ -60,7 +60,7 @@ pub struct Policy {
     /// is exposed.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub revert_without_approval: bool,
-    /// True if operators may ask for a restart, a rollback or a number of replicas.
+    /// True if operators may ask for a restart, a rollback, a number of replicas or a restore.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub allow_requests: bool,
     /// True if language models may suggest actions, which people then approve.
