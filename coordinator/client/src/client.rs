@@ -93,6 +93,8 @@ pub(crate) enum ApiCall<'a> {
     },
     ChangeMembers(&'a MemberRequest),
     SignAcceptance(&'a serde_json::Value),
+    /// A read whose request is too long for a query.
+    CheckRequest(Bytes),
     Read {
         path: &'a str,
         query: &'a [(&'a str, String)],
@@ -106,6 +108,7 @@ impl ApiCall<'_> {
             Self::Submit { .. } => "/v1/submit",
             Self::ChangeMembers(_) => "/v1/members",
             Self::SignAcceptance(_) => "/v1/acceptances",
+            Self::CheckRequest(_) => "/v1/request-check",
             Self::Read { path, .. } => path,
         }
     }
@@ -115,6 +118,7 @@ impl ApiCall<'_> {
             Self::Submit { id, .. } => format!("submit {id}"),
             Self::ChangeMembers(request) => request.change.to_string(),
             Self::SignAcceptance(_) => "accepting a finding".to_owned(),
+            Self::CheckRequest(_) => "checking a request".to_owned(),
             Self::Read { path, .. } => format!("read {path}"),
         }
     }
@@ -381,7 +385,8 @@ impl CoordinatorClient {
             let pause = self.retry_delay(failures, &attempt.error);
             if Instant::now() + pause >= deadline {
                 // An earlier attempt may have been applied, so the outcome is unknown.
-                let unknown = maybe_done && !matches!(call, ApiCall::Read { .. });
+                let unknown =
+                    maybe_done && !matches!(call, ApiCall::Read { .. } | ApiCall::CheckRequest(_));
                 return Err(if unknown {
                     PortError::Timeout { what: name }
                 } else {
@@ -418,7 +423,9 @@ impl CoordinatorClient {
                 return self.attempt_command(text, name, node, timeout).await;
             }
             // Only HTTP has room for a user's credentials.
-            ApiCall::Submit { text, .. } => self.inner.http.post(url).body(text.clone()),
+            ApiCall::Submit { text, .. } | ApiCall::CheckRequest(text) => {
+                self.inner.http.post(url).body(text.clone())
+            }
             ApiCall::ChangeMembers(body) => self.inner.http.post(url).json(body),
             ApiCall::SignAcceptance(body) => self.inner.http.post(url).json(body),
             ApiCall::Read { query, .. } => self.inner.http.get(url).query(query),

@@ -39,6 +39,9 @@ impl CoordinatorClient {
     async fn check(&self, request: &ActionRequest, is_suggested: bool) -> PortResult<RequestCheck> {
         let json = serde_json::to_string(request)
             .map_err(|error| PortError::refused("the request", error.to_string()))?;
+        if !is_suggested && !request.action.remediation.steps().is_empty() {
+            return self.call(&ApiCall::CheckRequest(json.into())).await;
+        }
         let query = [("request", json), ("suggested", is_suggested.to_string())];
         self.call(&ApiCall::Read {
             path: "/v1/request-check",

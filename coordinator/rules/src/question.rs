@@ -2,6 +2,7 @@
 //! resource and context, with the attributes of the resource.
 
 use cedar_policy::{Context, Entities, Entity, EntityUid, Request, RestrictedExpression, Schema};
+use picket_core::action::RemediationKind;
 use picket_core::rules::RuleQuestion;
 use std::collections::{HashMap, HashSet};
 
@@ -23,17 +24,18 @@ fn cedar_long(number: impl Into<i64>) -> RestrictedExpression {
     RestrictedExpression::new_long(number.into())
 }
 
-/// Builds the request and the entities that it refers to.
+/// Builds the request for one kind of action, and the entities that it refers to.
 ///
 /// # Errors
 /// Returns an error if the question does not fit the schema.
 pub(crate) fn to_request(
     question: &RuleQuestion,
+    kind: RemediationKind,
     schema: &Schema,
 ) -> Result<(Request, Entities), String> {
     let q = question;
     let principal = entity_uid("Agent", q.agent.as_str())?;
-    let action = entity_uid("Action", q.kind.ruled_as().as_str())?;
+    let action = entity_uid("Action", kind.as_str())?;
     let cluster = entity_uid("Cluster", q.service.cluster.as_str())?;
     let namespace = entity_uid(
         "Namespace",

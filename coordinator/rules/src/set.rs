@@ -4,6 +4,7 @@ use crate::complexity::{self, on_large_stack};
 use crate::{SCHEMA, question};
 use cedar_policy::{Authorizer, Decision, PolicyId, PolicySet, Schema, ValidationMode, Validator};
 use miette::Diagnostic;
+use picket_core::action::RemediationKind;
 use picket_core::policy::{PolicyProblem, TextPosition};
 use picket_core::rules::{RULES_BYTES_MAX, RuleAnswer, RuleQuestion};
 
@@ -116,16 +117,30 @@ impl RuleSet {
             .collect()
     }
 
-    /// Evaluates the rules for a proposed action.
+    /// Evaluates the rules for a proposed action. They must permit every kind that it touches, on
+    /// every workload.
     #[must_use]
     pub fn evaluate(&self, question: &RuleQuestion) -> RuleAnswer {
+        let own = self.evaluate_as(question, question.kind.ruled_as());
+        if !own.allowed {
+            return own;
+        }
+        let kinds = question.touched_kinds.iter();
+        kinds
+            .map(|kind| self.evaluate_as(question, *kind))
+            .chain(question.others.iter().map(|other| self.evaluate(other)))
+            .find(|answer| !answer.allowed)
+            .unwrap_or(own)
+    }
+
+    fn evaluate_as(&self, question: &RuleQuestion, kind: RemediationKind) -> RuleAnswer {
         let no = |why: String| RuleAnswer {
             policy_version: self.version,
             allowed: false,
             by: Vec::new(),
             errors: vec![why],
         };
-        let (request, entities) = match question::to_request(question, &self.schema) {
+        let (request, entities) = match question::to_request(question, kind, &self.schema) {
             Ok(asked) => asked,
             Err(why) => return no(why),
         };

@@ -43,6 +43,8 @@ fn sample_rule_input() -> RuleQuestion {
         foreign_rollout: false,
         labels: [("team".to_owned(), "checkout".to_owned())].into(),
         monthly_saving_usd: None,
+        touched_kinds: Default::default(),
+        others: Vec::new(),
     }
 }
 
@@ -477,4 +479,35 @@ fn preview_evaluates_the_rules_of_a_draft() {
         (Verdict::Allowed, Verdict::Refused)
     );
     assert_eq!(change.why, ["the user's rules forbid it (tier-1)"]);
+}
+
+#[test]
+fn a_change_needs_a_permit_for_each_kind_and_workload() {
+    let restore = |name: &str, kind| RuleQuestion {
+        kind: RemediationKind::Change,
+        service: ServiceId::new("east", "shop", name),
+        touched_kinds: [kind].into(),
+        ..sample_rule_input()
+    };
+    let question = RuleQuestion {
+        others: vec![restore("db", RemediationKind::Scale)],
+        ..restore("cart", RemediationKind::Rollback)
+    };
+    let permit = |kinds: &[&str]| {
+        let names = kinds.iter().map(|kind| format!("Picket::Action::{kind:?}"));
+        let names = names.collect::<Vec<_>>().join(", ");
+        format!("permit (principal, action in [{names}], resource);")
+    };
+    let all = permit(&["change", "rollback", "scale"]);
+    let forbid = r#"forbid (principal, action, resource) when { resource.name == "db" };"#;
+    for (rules, is_allowed) in [
+        (permit(&["rollback", "scale"]), false),
+        (permit(&["change", "scale"]), false),
+        (permit(&["change", "rollback"]), false),
+        (format!("{all} {forbid}"), false),
+        (all, true),
+    ] {
+        let answer = parse_rules(&rules).evaluate(&question);
+        assert_eq!(answer.allowed, is_allowed, "{rules}");
+    }
 }

@@ -4,6 +4,7 @@
 use super::error::Problem;
 use crate::raft::machine::ReplicatedStateMachine;
 use crate::raft::{EncodedRequest, NodeEnvironment};
+use picket_core::any_proposal;
 use picket_core::coordination::{Command, Request};
 use picket_core::ids::AgentKind;
 use picket_core::policy::Policy;
@@ -67,10 +68,7 @@ impl RuleCache {
             Command::RegisterAgent { manifest } => RuleSet::parse(&manifest.rules, 0)
                 .map(|_| encoded.clone())
                 .map_err(|e| Problem::bad_request("manifest", format!("`rules`: {e}"))),
-            Command::Propose { proposal }
-            | Command::ProposeForModel { proposal }
-            | Command::ProposeWithReasons { proposal }
-            | Command::ProposeMitigation { proposal } => replace_with(Command::ProposeRuled {
+            any_proposal!(proposal) => replace_with(Command::ProposeRuled {
                 proposal: proposal.clone(),
                 ruled: Box::new(self.evaluate_proposal(machine, proposal)),
             }),

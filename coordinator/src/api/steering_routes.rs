@@ -5,9 +5,11 @@ use super::error::Problem;
 use super::json::Json;
 use super::openapi::{DocumentedRoute, OperationDoc};
 use super::{Caller, Node, reads};
+use axum::body::Bytes;
 use axum::extract::{Query, State};
-use axum::routing::get;
+use axum::routing::{get, post};
 use picket_core::access::CallerKind;
+use picket_core::ids::Principal;
 use picket_core::requested::{ActionRequest, RequestCheck};
 use picket_core::steering::Notes;
 use picket_core::suggested::SuggestionRequest;
@@ -34,6 +36,14 @@ pub(super) fn documented_routes() -> Vec<DocumentedRoute> {
             )
             .with_query_parameters::<CheckQuery>()
             .with_error_statuses(&[400, 401, 403, 429, 503]),
+        },
+        DocumentedRoute {
+            path: "/v1/request-check",
+            handler: post(check_long_request),
+            operation: OperationDoc::post::<ActionRequest, RequestCheck>(
+                "The same for a request that is too long for a query, such as a restore.",
+            )
+            .with_error_statuses(&[400, 401, 403, 413, 429, 503]),
         },
     ]
 }
@@ -72,21 +82,38 @@ async fn check_request(
     Caller(principal): Caller,
     Query(query): Query<CheckQuery>,
 ) -> Result<Json<RequestCheck>, Problem> {
+    check(&node, &principal, query.request.as_bytes(), query.suggested).await
+}
+
+async fn check_long_request(
+    State(node): State<Arc<Node>>,
+    Caller(principal): Caller,
+    body: Bytes,
+) -> Result<Json<RequestCheck>, Problem> {
+    check(&node, &principal, &body, false).await
+}
+
+async fn check(
+    node: &Node,
+    principal: &Principal,
+    request: &[u8],
+    is_suggested: bool,
+) -> Result<Json<RequestCheck>, Problem> {
     const WHAT: &str = "checking a request";
     let _slot = node
         .calls
         .try_acquire()
         .map_err(|_| Problem::too_many_calls(WHAT))?;
-    reads::begin_read(&node, &principal, WHAT).await?;
-    let request: ActionRequest = serde_json::from_slice(query.request.as_bytes())
+    reads::begin_read(node, principal, WHAT).await?;
+    let request: ActionRequest = serde_json::from_slice(request)
         .map_err(|error| Problem::bad_request(WHAT, format!("`request`: {error}")))?;
     let ruled = node.rules.evaluate_request(&node.machine, &request);
     let check = node.machine.read(|state| {
-        if query.suggested {
+        if is_suggested {
             let suggestion = SuggestionRequest::unreviewed(request.clone());
-            state.check_suggestion(&principal, &suggestion, Some(&ruled))
+            state.check_suggestion(principal, &suggestion, Some(&ruled))
         } else {
-            state.check_request(&principal, &request, Some(&ruled))
+            state.check_request(principal, &request, Some(&ruled))
         }
     });
     Ok(Json(check))

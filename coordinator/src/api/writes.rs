@@ -122,6 +122,11 @@ pub async fn propose<C: NodeEnvironment>(
         }
         C::sleep(rule_level::FOUNDING_CHECK_INTERVAL).await;
     }
+    let level = node.machine.read(|state| state.rule_level());
+    if let Some(violation) = level.refusal_before_log(&encoded.request().command) {
+        let violations = vec![violation];
+        return Ok(Answer::Refused { violations });
+    }
     let encoded = node.rules.prepare_command(&node.machine, encoded)?;
     let proposed = node
         .to_log_command(principal, encoded)

@@ -1,6 +1,7 @@
 //! Decides which idle roles a command wakes.
 
 use super::LogId;
+use picket_core::any_proposal;
 use picket_core::coordination::{AttributedRequest, Command};
 use picket_core::ids::ClusterName;
 use picket_state_machine::{Response, State};
@@ -77,11 +78,7 @@ fn slot(cluster: &ClusterName) -> usize {
 const fn is_about_one_incident(command: &Command) -> bool {
     matches!(
         command,
-        Command::Propose { .. }
-            | Command::ProposeForModel { .. }
-            | Command::ProposeWithReasons { .. }
-            | Command::ProposeMitigation { .. }
-            | Command::ProposeRuled { .. }
+        any_proposal!(_)
             | Command::Refresh { .. }
             | Command::Withdraw { .. }
             | Command::Approve { .. }

@@ -6,17 +6,17 @@ use crate::level::RuleLevel;
 use crate::planted::{Fault, is_planted};
 use crate::state::State;
 use crate::{
-    agent_limits, approval_wait, budget, confinement, containment, cooldown, facts, first_cluster,
-    guard, history_limits, mitigation, obstacles, phase, playbook, requested, restore_gate,
-    shared_revert, suggested,
+    agent_limits, approval_wait, budget, change, confinement, containment, cooldown, facts,
+    first_cluster, guard, history_limits, obstacles, origin, playbook, restore_gate, shared_revert,
 };
+use picket_core::action::RemediationKind;
 use picket_core::invariants::Invariant;
 use picket_core::ledger::EntryState;
 use picket_core::limits::{
-    LimitRule, RolloutCost, Violation, check_age, check_confidence, check_cooldown,
-    check_mitigation, check_target, cost_pods, is_left_to_approver,
+    LimitRule, RolloutCost, Violation, check_age, check_confidence, check_cooldown, check_target,
+    cost_pods, is_left_to_approver,
 };
-use picket_core::phase::Phase;
+use picket_core::origin::NeededApproval;
 use picket_core::severity::{Severity, assess_severity};
 
 /// Returns the method for counting the pods that a rollout takes down. It depends on the group's
@@ -38,6 +38,9 @@ pub(crate) fn current_pod_cost(state: &State, entry: &Entry) -> u32 {
         return entry.view.cost_pods;
     }
     let action = entry.view.work.action();
+    if action.kind() == RemediationKind::Change {
+        return change::first_share(state, entry).map_or(0, |(_, pods)| pods);
+    }
     facts::of_service(state, &action.service).map_or(0, |facts| {
         cost_pods(disrupted_pods_counting_method(state), action, facts)
     })
@@ -57,7 +60,8 @@ pub(crate) fn current_severity(state: &State, entry: &Entry) -> Severity {
         .open
         .iter()
         .filter_map(|id| state.entries.get(id))
-        .filter(|e| e.view.proposal.incident == proposal.incident && !e.view.is_only_suggested());
+        .filter(|e| e.view.proposal.incident == proposal.incident)
+        .filter(|e| !e.view.is_only_suggested() && !e.is_step());
     before
         .map(|e| {
             // While a person decides about one action, no other of its incident needs less.
@@ -70,14 +74,12 @@ pub(crate) fn current_severity(state: &State, entry: &Entry) -> Severity {
         .fold(entry.view.severity.more_severe(own), Severity::more_severe)
 }
 
-/// Returns true if an operator must approve the action: because of the agent's autonomy phase or
+/// Returns true if an operator must approve the action: because of its origin, the phase or
 /// the severity, because it reverses an action of the last hour, because its workload is protected
 /// (I13) or on hold, because of its remedy, or because the same action has no good grade in another
 /// cluster.
 pub(crate) fn needs_approval(state: &State, entry: &Entry) -> bool {
-    // For a playbook, `standing::approval_reason` takes the place of the phase.
-    (phase::effective_phase(state, entry) < Phase::Autonomous && !entry.is_playbook())
-        || entry.is_requested()
+    origin::needs_approval(state, entry)
         || state.settings.needs_approval(entry.view.severity)
         || agent_limits::needs_approval(state, entry)
         || history_limits::oscillation_violation(state, entry).is_some()
@@ -86,16 +88,12 @@ pub(crate) fn needs_approval(state: &State, entry: &Entry) -> bool {
         || first_cluster::approval_reason(state, entry).is_some()
 }
 
-fn lacks_diagnosis(state: &State, entry: &Entry) -> bool {
-    entry.is_requested() || mitigation::is_mitigation(state, &entry.view.proposal)
-}
-
 /// Returns how many different operators must approve at the current severity.
 pub(crate) fn approvers_needed(state: &State, entry: &Entry) -> usize {
     let listed = &state.settings.two_person_severities;
     // An action without a diagnosis needs as many approvers as an offer, which counts as severity 2.
     if listed.contains(&entry.view.policy_severity().number())
-        || (listed.contains(&2) && lacks_diagnosis(state, entry))
+        || (listed.contains(&2) && origin::rules(state, entry).lacks_diagnosis)
     {
         2
     } else {
@@ -106,9 +104,17 @@ pub(crate) fn approvers_needed(state: &State, entry: &Entry) -> usize {
 /// Returns true if a needed approval is missing. A rising severity can make one approval
 /// insufficient.
 pub(crate) fn lacks_approval(state: &State, entry: &Entry) -> bool {
-    // A standing approval waives nothing, because nobody would see the violation.
-    let needs_waiver = || entry.is_playbook() && !waived_violations(state, entry).is_empty();
-    (needs_approval(state, entry) || needs_waiver()) && !has_approval(state, entry)
+    (needs_approval(state, entry) || !beyond_standing_approval(state, entry).is_empty())
+        && !has_approval(state, entry)
+}
+
+/// Returns the waived limits of an entry that could run under a standing approval. That waives
+/// nothing, because nobody would see the violation.
+pub(crate) fn beyond_standing_approval(state: &State, entry: &Entry) -> Vec<Violation> {
+    match origin::rules(state, entry).approval {
+        NeededApproval::UnlessStanding => waived_violations(state, entry),
+        _ => Vec::new(),
+    }
 }
 
 /// Returns true if enough operators approved exactly this action, and no STOP was set since.
@@ -137,8 +143,9 @@ pub(crate) fn waived_violations(state: &State, entry: &Entry) -> Vec<Violation> 
 fn is_waived_by_approval(state: &State, entry: &Entry, violation: &Violation) -> bool {
     let proposal = &entry.view.proposal;
     let known = facts::of_service(state, &proposal.action.service);
+    let rules = origin::rules(state, entry);
     // An unattended run waits for the warm-up, which is no reason to wake a person.
-    let is_offered_playbook = entry.is_playbook()
+    let is_offered_playbook = rules.approval == NeededApproval::UnlessStanding
         && (violation.rule != LimitRule::ColdStart
             || needs_approval(state, entry)
             || has_approval(state, entry));
@@ -146,7 +153,7 @@ fn is_waived_by_approval(state: &State, entry: &Entry, violation: &Violation) ->
         && is_left_to_approver(
             violation.rule,
             proposal,
-            lacks_diagnosis(state, entry) || is_offered_playbook,
+            rules.lacks_diagnosis || is_offered_playbook,
             known,
         )
 }
@@ -206,26 +213,7 @@ fn check_limits(state: &State, entry: &Entry) -> Vec<Violation> {
         entry.cluster(),
     );
     let kind = action.kind();
-    let manifest = state.manifest(proposal.agent);
-    if entry.view.suggestion.is_some() {
-        broken.extend(suggested::violation(state, entry));
-    } else if entry.is_requested() {
-        broken.extend(requested::violation(state, action));
-    } else if !(entry.is_playbook()
-        || manifest.is_some_and(|manifest| manifest.allows(proposal.cause, kind)))
-    {
-        let why = state
-            .wording()
-            .not_in_catalogue(kind, proposal.cause, proposal.agent);
-        broken.push(Violation::new(
-            LimitRule::NotAllowed,
-            Some(Invariant::I12),
-            why,
-        ));
-    } else if mitigation::is_mitigation(state, proposal) {
-        let known = facts::of_service(state, &action.service);
-        broken.extend(check_mitigation(action, known));
-    }
+    broken.extend(origin::violation(state, entry));
     broken.extend(check_confidence(
         rules,
         kind,
@@ -258,7 +246,7 @@ fn check_limits(state: &State, entry: &Entry) -> Vec<Violation> {
         ));
         return broken;
     };
-    let read_at = entry.evidence_read_at().unwrap_or(now);
+    let read_at = origin::evidence_read_at(state, entry).unwrap_or(now);
     let too_old = check_age(rules, read_at, facts.echo, now);
     broken.extend(state.worded(too_old));
     broken.extend(confinement::gap_violation(state, entry));
@@ -277,6 +265,7 @@ fn check_limits(state: &State, entry: &Entry) -> Vec<Violation> {
         state.wording(),
     ));
     broken.extend(missing_offer_violation(state, entry));
+    broken.extend(change::violations(state, facts, action));
     broken.extend(shared_revert::violation(state, entry));
     // Leave the entry's own reserved pods out of the total, so that they are not counted twice.
     let reserved = if is_planted(Fault::BudgetOutsideCommand) {
@@ -284,12 +273,9 @@ fn check_limits(state: &State, entry: &Entry) -> Vec<Violation> {
     } else {
         budget::total_reservations(state, cluster, Some(entry.id()))
     };
+    let (part, pods) = budget::demand(state, facts, entry);
     broken.extend(budget::find_violations(
-        state,
-        facts,
-        action,
-        entry.view.cost_pods,
-        &reserved,
+        state, facts, &part, pods, &reserved,
     ));
     if reserved.open_actions >= rules.max_open_actions {
         let why = state.wording().too_many_open_actions(

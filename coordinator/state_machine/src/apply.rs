@@ -2,15 +2,17 @@
 
 use crate::level::RuleLevel;
 use crate::planted::{Fault, is_planted};
+use crate::propose::{Ask, propose};
 use crate::reply::{Reply, Response};
 use crate::state::{State, fault_hooks};
 use crate::token::COUNTER_MAX;
 use crate::{
     approval, authority, automation, bounds, claim, confinement, containment, epochs, expiry,
-    facts, fleet, foreign, grade, history_limits, hold, members, obstacles, phase, policy, propose,
-    queue, registry, report, requested, restore, restrictions, roles, sharing, standing, steering,
-    stop, suggested, suggesters, undo, validation, withdraw,
+    facts, fleet, foreign, grade, history_limits, hold, members, obstacles, phase, plan, policy,
+    queue, registry, report, restore, restrictions, roles, sharing, standing, steering, stop,
+    suggesters, undo, validation, withdraw,
 };
+use picket_core::any_proposal;
 use picket_core::coordination::{AttributedRequest, Command};
 use picket_core::limits::LimitRule;
 use picket_core::time::Timestamp;
@@ -100,6 +102,9 @@ pub fn apply(state: &mut State, attributed: &AttributedRequest, at: Timestamp) -
     } else {
         queue::grant_free_scopes(state);
     }
+    if may_end_a_wait(state, command) {
+        plan::advance_all(state);
+    }
     phase::demote_agents_if_invariant_violated(state, before);
     // Do not cache `Waiting`: a queued client polls by repeating the same request, and needs a
     // fresh answer each time.
@@ -130,11 +135,7 @@ fn may_end_a_wait(state: &State, command: &Command) -> bool {
 const fn needs_fencing_token(command: &Command) -> bool {
     matches!(
         command,
-        Command::Propose { .. }
-            | Command::ProposeForModel { .. }
-            | Command::ProposeWithReasons { .. }
-            | Command::ProposeMitigation { .. }
-            | Command::ProposeRuled { .. }
+        any_proposal!(_)
             | Command::RequestAction { .. }
             | Command::Suggest { .. }
             | Command::Register
@@ -147,11 +148,26 @@ const fn needs_fencing_token(command: &Command) -> bool {
 pub(crate) fn dispatch(state: &mut State, attributed: &AttributedRequest) -> Reply {
     let who = &attributed.principal;
     match &attributed.request.command {
-        Command::Propose { proposal }
-        | Command::ProposeForModel { proposal }
-        | Command::ProposeWithReasons { proposal }
-        | Command::ProposeMitigation { proposal } => propose::propose(state, proposal, None),
-        Command::ProposeRuled { proposal, ruled } => propose::propose(state, proposal, Some(ruled)),
+        command @ any_proposal!(proposal) => {
+            let ruled = match command {
+                Command::ProposeRuled { ruled, .. } => Some(&**ruled),
+                _ => None,
+            };
+            propose(state, who, Ask::Proposal(proposal), ruled)
+        }
+        Command::RequestAction {
+            request,
+            stop_epoch,
+            ruled,
+        } => propose(
+            state,
+            who,
+            Ask::Request(request, *stop_epoch),
+            ruled.as_deref(),
+        ),
+        Command::Suggest { suggestion, ruled } => {
+            propose(state, who, Ask::Suggestion(suggestion), ruled.as_deref())
+        }
         Command::Refresh {
             entry,
             digest,
@@ -174,9 +190,6 @@ pub(crate) fn dispatch(state: &mut State, attributed: &AttributedRequest) -> Rep
         Command::Register => epochs::register(state, who),
         Command::DeclareAbilities { epoch, abilities } => {
             epochs::declare_abilities(state, who, *epoch, abilities)
-        }
-        Command::Suggest { suggestion, ruled } => {
-            suggested::suggest(state, who, suggestion, ruled.as_deref())
         }
         Command::ResumeSuggester { owner } => suggesters::resume(state, owner),
         Command::PostFacts { facts } => facts::store_full_cluster_facts(state, facts),
@@ -268,11 +281,6 @@ pub(crate) fn dispatch(state: &mut State, attributed: &AttributedRequest) -> Rep
             Reply::Done
         }
         Command::Steer { step } => steering::steer(state, who, step),
-        Command::RequestAction {
-            request,
-            stop_epoch,
-            ruled,
-        } => requested::request_action(state, who, request, *stop_epoch, ruled.as_deref()),
         Command::ControlPlaybook {
             playbook,
             service,

@@ -3,12 +3,12 @@
 use crate::entry::{Approval, Entry};
 use crate::level::RuleLevel;
 use crate::planted::{Fault, is_planted};
-use crate::propose::decision_reply;
+use crate::propose::{decision_reply, shown_to};
 use crate::reply::Reply;
 use crate::state::State;
 use crate::{
-    admission, approval_wait, authority, denials, ledger, obstacles, permitted, phase, preview,
-    queue, second_admin, suggested_amounts, suggesters,
+    admission, approval_wait, authority, denials, ledger, obstacles, origin, permitted, phase,
+    preview, queue, second_admin, suggested_amounts, suggesters,
 };
 use picket_core::access::is_same_person;
 use picket_core::action::Digest;
@@ -103,9 +103,11 @@ pub(crate) fn approve(
     };
     // The entry goes on waiting, and can be approved once the freeze or the cooldown has ended.
     if state.rule_level() >= RuleLevel::REFUSED_DECISIONS
-        && let Some(violation) = state.entries.get(id).and_then(|e| obstacle(state, e))
+        && let Some(entry) = state.entries.get(id)
+        && let Some(violation) = obstacle(state, entry)
     {
-        return refusal_for(state, who, id, violation);
+        let violations = shown_to(state, who, entry, vec![violation]);
+        return Reply::Refused { violations };
     }
     let is_suggested = state.entry(id).is_some_and(|e| e.suggestion.is_some());
     if is_suggested && second_admin::check_confirmed(state, who, id.as_str(), &digest).is_err() {
@@ -143,23 +145,14 @@ pub(crate) fn approve(
         suggesters::count_approval(state, id);
         crate::investigator::end_other_steps(state, id);
     }
-    if let Some(entry) = state.entries.get(id).filter(|e| e.is_requested()) {
+    if let Some(entry) = state.entries.get(id)
+        && !origin::rules(state, entry).is_from_agent
+    {
         // No agent has evidence to read again.
         let (digest, now) = (entry.view.digest.clone(), state.now());
         decide_after_evidence_refresh(state, id, &digest, now);
     }
     done.map_or_else(|why| ledger::refusal(state, why), |_| Reply::Done)
-}
-
-/// A limit's reason can name callers and clusters outside the person's role.
-fn refusal_for(state: &State, who: &Principal, id: &EntryId, violation: Violation) -> Reply {
-    let mut violations = vec![violation];
-    if let Some(mut view) = state.entry(id).cloned() {
-        view.violations = violations;
-        state.access_of(who).filter_entry(&mut view);
-        violations = view.violations;
-    }
-    Reply::Refused { violations }
 }
 
 /// Checks that neither one person nor one process can have given both approvals.

@@ -4,8 +4,9 @@
 
 use crate::planted::{Fault, is_planted};
 use crate::state::State;
-use crate::{roles, suggested};
+use crate::{origin, plan, roles, suggested};
 use picket_core::access::AccessChange;
+use picket_core::any_proposal;
 use picket_core::coordination::Command;
 use picket_core::fleet::FleetChange;
 use picket_core::ids::{ClusterName, EntryId, Principal};
@@ -24,6 +25,12 @@ pub(crate) fn authorize(
 ) -> Result<(), Violation> {
     let wording = state.wording();
     let refuse = |needed: Message| Err(not_allowed_violation(wording.not_authorized(who, needed)));
+    if let Some(id) = named_entry(command)
+        && let Some(entry) = state.entry(id)
+        && plan::is_hidden(entry, matches!(who, Principal::Actuator(_)))
+    {
+        return Err(unknown_entry_violation(state, id));
+    }
     match command {
         Command::Suggest { .. } if suggested::may_suggest(state, who) => Ok(()),
         Command::Suggest { .. } => refuse(wording.token_for_suggestions()),
@@ -31,17 +38,14 @@ pub(crate) fn authorize(
         _ if suggested::is_model(who) => {
             Err(not_allowed_violation(wording.models_only_suggest(who)))
         }
-        Command::Propose { proposal }
-        | Command::ProposeForModel { proposal }
-        | Command::ProposeWithReasons { proposal }
-        | Command::ProposeMitigation { proposal }
-        | Command::ProposeRuled { proposal, .. } => match who {
+        any_proposal!(proposal) => match who {
             Principal::Agent(kind) if *kind == proposal.agent => Ok(()),
             _ => refuse(Principal::Agent(proposal.agent).into()),
         },
         Command::Refresh { entry, .. } | Command::Withdraw { entry, .. }
             if matches!(who, Principal::Agent(_))
-                && state.entries.get(entry).is_some_and(|e| e.is_requested()) =>
+                && let Some(known) = state.entries.get(entry)
+                && !origin::rules(state, known).is_from_agent =>
         {
             Err(not_allowed_violation(wording.not_the_agents_entry(entry)))
         }
@@ -159,6 +163,23 @@ pub(crate) fn authorize(
             Principal::Node(_) => Ok(()),
             _ => refuse(wording.any_node()),
         },
+    }
+}
+
+const fn named_entry(command: &Command) -> Option<&EntryId> {
+    match command {
+        Command::Claim { claim } => Some(&claim.entry),
+        Command::Refresh { entry, .. }
+        | Command::Approve { entry, .. }
+        | Command::Deny { entry, .. }
+        | Command::Withdraw { entry, .. }
+        | Command::Preview { entry, .. }
+        | Command::Report { entry, .. }
+        | Command::Grade { entry, .. }
+        | Command::ForeignEvidence { entry, .. }
+        | Command::Undo { entry, .. }
+        | Command::Resolve { entry, .. } => Some(entry),
+        _ => None,
     }
 }
 

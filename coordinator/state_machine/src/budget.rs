@@ -4,7 +4,7 @@
 use crate::entry::Entry;
 use crate::level::RuleLevel;
 use crate::state::State;
-use crate::{facts, ledger};
+use crate::{change, facts, ledger};
 use picket_core::action::Action;
 use picket_core::facts::{ClusterFacts, FleetTotals};
 use picket_core::ids::{ClusterName, EntryId};
@@ -22,6 +22,18 @@ fn fleet_totals_at_rule_level(level: RuleLevel, facts: &ClusterFacts) -> FleetTo
     } else {
         facts.fleet_totals()
     }
+}
+
+/// Returns the action by which the budget judges the entry. For a change, that is one of its parts.
+pub(crate) fn judged_action(state: &State, entry: &Entry) -> Action {
+    let share = change::first_share(state, entry);
+    share.map_or_else(|| entry.view.work.action().clone(), |(part, _)| part)
+}
+
+/// Returns the action and the pods for which there must be room before the entry starts.
+pub(crate) fn demand(state: &State, facts: &ClusterFacts, entry: &Entry) -> (Action, u32) {
+    change::oversized_share(state, facts, entry.view.work.action())
+        .unwrap_or_else(|| (judged_action(state, entry), entry.view.cost_pods))
 }
 
 /// Returns why the disruption budget has no room for an action that costs `cost` pods.
@@ -97,6 +109,7 @@ fn sum_reservations(
         sum.pods = sum.pods.saturating_add(entry.view.cost_pods);
         if entry.view.cost_pods > 0 {
             sum.services.push(entry.view.work.action().service.clone());
+            sum.services.extend(entry.plan.rollouts.keys().cloned());
         }
     }
     sum.services.sort();
@@ -107,9 +120,13 @@ fn sum_reservations(
 /// Records the size of the disruption budget at the time of a new reservation, and counts a
 /// violation if the reservations exceed it.
 pub(crate) fn record_reservation(state: &mut State, id: &EntryId) {
-    let Some(action) = state.entries.get(id).map(|e| e.view.work.action().clone()) else {
-        return;
-    };
+    if let Some(action) = state.entries.get(id).map(|e| judged_action(state, e)) {
+        record_reservation_for(state, &action);
+    }
+}
+
+/// Like [`record_reservation`], for the action or the step of a plan that has just got its share.
+pub(crate) fn record_reservation_for(state: &mut State, action: &Action) {
     let cluster = &action.service.cluster;
     let pods = total_reservations(state, cluster, None).pods;
     let level = state.rule_level();
@@ -129,7 +146,7 @@ pub(crate) fn record_reservation(state: &mut State, id: &EntryId) {
     }
     book.allowed_pods = book.facts.as_ref().map_or(0, |facts| {
         if level >= RuleLevel::BUDGET_SHARES {
-            return allowed_pods(rules, facts, &action);
+            return allowed_pods(rules, facts, action);
         }
         let fleet = fleet_totals_at_rule_level(level, facts);
         budget_pods(rules.max_fleet_restart_ratio, fleet.ready)
@@ -166,12 +183,22 @@ pub(crate) fn record_budget_release(state: &mut State, cluster: &ClusterName, ac
 /// Returns the shares of the actions whose rollout the newest facts show as complete. An action
 /// whose result is unknown keeps its share [M12].
 pub(crate) fn return_shares_of_complete_rollouts(state: &mut State, cluster: &ClusterName) {
+    let has_rolled_out = |e: &Entry| {
+        let action = e.view.work.action();
+        let mut workloads: Vec<_> = change::written_workloads(action).collect();
+        if workloads.is_empty() {
+            workloads.push(action.service.clone());
+        }
+        workloads.iter().all(|workload| {
+            facts::of_service(state, workload)
+                .is_some_and(|known| known.rolled_out.as_ref() == Some(e.id()))
+        })
+    };
     let is_complete = |e: &&Entry| {
         e.cluster() == cluster
             && e.view.state == EntryState::Observing
             && e.view.cost_pods > 0
-            && facts::of_service(state, &e.view.work.action().service)
-                .is_some_and(|known| known.rolled_out.as_ref() == Some(e.id()))
+            && has_rolled_out(e)
     };
     let open = state.open.iter().filter_map(|id| state.entries.get(id));
     let complete: Vec<EntryId> = open.filter(is_complete).map(|e| e.id().clone()).collect();

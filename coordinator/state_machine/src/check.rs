@@ -1,13 +1,16 @@
 //! Checks the invariants that are visible in the state.
 
 use crate::data::leases::LeaseHolder;
+use crate::entry::Entry;
 use crate::level::RuleLevel;
 use crate::state::State;
 use crate::waiting::WaiterId;
-use crate::{approval, budget, lease, ledger};
+use crate::{approval, budget, lease, ledger, plan};
+use picket_core::coordination::StepState;
 use picket_core::invariants::Invariant;
 use picket_core::ledger::{EntryState, LedgerEvent, next_state};
 use picket_core::limits::LimitRule;
+use picket_core::proposal::Work;
 use std::collections::BTreeSet;
 
 /// Returns every violated invariant with a description.
@@ -20,6 +23,7 @@ pub fn check_invariants(state: &State) -> Vec<(Invariant, String)> {
     check_queue(state, &mut broken);
     check_stop(state, &mut broken);
     check_approvers(state, &mut broken);
+    check_plans(state, &mut broken);
     for (invariant, count) in state
         .violations
         .iter()
@@ -83,7 +87,7 @@ fn check_leases(state: &State, broken: &mut Vec<(Invariant, String)>) {
                     .leases
                     .lease_for_scope(&scope)
                     .and_then(|lease| match &lease.holder {
-                        LeaseHolder::Entry(id) if id != entry.id() => Some(id),
+                        LeaseHolder::Entry(id) if id != entry.lease_holder() => Some(id),
                         _ => None,
                     });
             if let Some(other) = other {
@@ -104,7 +108,10 @@ fn check_leases(state: &State, broken: &mut Vec<(Invariant, String)>) {
     {
         for scope in entry.scopes() {
             let token = entry.view.tokens.get(&scope).copied().unwrap_or_default();
-            if !state.leases.is_held_with_token(&scope, entry.id(), token) {
+            if !state
+                .leases
+                .is_held_with_token(&scope, entry.lease_holder(), token)
+            {
                 broken.push((
                     Invariant::I1,
                     format!(
@@ -230,6 +237,62 @@ fn check_approvers(state: &State, broken: &mut Vec<(Invariant, String)>) {
             broken.push((Invariant::I7, format!("{agent} has Assist during STOP")));
         }
     }
+}
+
+/// A plan takes one step at a time (I6), only those that were approved, and none after STOP (I9).
+/// What is left of one that ends early is undone, or pages (I10).
+fn check_plans(state: &State, broken: &mut Vec<(Invariant, String)>) {
+    use EntryState as S;
+    for step in state.entries.values().filter(|e| e.is_step()) {
+        let plan = state.entries.get(step.lease_holder());
+        let is_open = matches!(step.view.state, S::Permitted | S::Claimed);
+        if is_open && !plan.is_some_and(|plan| is_current_step(state, plan, step)) {
+            let why = format!("{} is not the step that its plan may take", step.id());
+            broken.push((Invariant::I9, why));
+        }
+    }
+    for plan in state.entries.values().filter(|e| e.is_plan()) {
+        let (view, id) = (&plan.view, plan.id());
+        let count = |wanted| view.steps.iter().filter(|step| **step == wanted).count();
+        let running = count(StepState::Running);
+        if running > usize::from(matches!(view.state, S::Permitted | S::Claimed)) {
+            broken.push((Invariant::I6, format!("{id} runs {:?}", view.steps)));
+        }
+        let is_stopped = state.stop.set && !(plan.is_undo() && state.stop.keep_undos);
+        if is_stopped && plan.is_running_plan() && running == 0 {
+            broken.push((Invariant::I9, format!("{id} outlasts STOP")));
+        }
+        let has_paged = |(_, at): &(_, S)| matches!(at, S::Indeterminate | S::UndoFailed);
+        let is_accounted_for = view.was_applied()
+            || matches!(view.state, S::Claimed | S::Undoing)
+            || view.history.iter().any(has_paged);
+        if count(StepState::Applied) + count(StepState::Unknown) > 0 && !is_accounted_for {
+            let why = format!("{id} has left {:?} without a page", view.steps);
+            broken.push((Invariant::I10, why));
+        }
+    }
+}
+
+fn is_current_step(state: &State, plan: &Entry, step: &Entry) -> bool {
+    let parts = plan.view.work.action().parts();
+    let Some(index) = parts
+        .iter()
+        .position(|part| part == step.view.work.action())
+    else {
+        return false;
+    };
+    let is_covered = match (&plan.view.work, &step.view.work) {
+        (Work::Do { .. }, Work::Do { .. }) => {
+            step.was_claimed() || plan.is_approved_in_stop_epoch(state.stop.epoch)
+        }
+        (Work::Undo { receipt: whole, .. }, Work::Undo { receipt, .. }) => {
+            whole.steps.contains(receipt)
+        }
+        _ => false,
+    };
+    is_covered
+        && *step.id() == plan::step_id(plan.id(), index)
+        && plan.view.steps.get(index) == Some(&StepState::Running)
 }
 
 /// I4: the reserved pods never exceed the budget recorded at the newest reservation, because the

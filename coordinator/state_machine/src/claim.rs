@@ -7,7 +7,7 @@ use crate::reply::Reply;
 use crate::state::State;
 use crate::{
     admission, authority, budget, containment, facts, fences, guard, history_limits, ledger,
-    mitigation, phase, second_offer, standing, suggested_amounts,
+    origin, phase, plan, second_offer, standing, suggested_amounts,
 };
 use picket_core::action::Digest;
 use picket_core::claim::{ClaimBody, ClaimRequest};
@@ -41,36 +41,31 @@ pub(crate) fn claim_permit(state: &mut State, claim: &ClaimRequest) -> Reply {
             )],
         };
     }
-    // The checks use the highest severity and the highest cost that are known now.
-    let mut entry = known.clone();
-    entry.view.severity = admission::current_severity(state, &entry);
-    entry.view.cost_pods = entry
-        .view
-        .cost_pods
-        .max(admission::current_pod_cost(state, &entry));
     let mut broken = Vec::new();
-    check_permit(state, &entry, claim, &mut broken);
-    check_phase_and_approval(state, &entry, &mut broken);
-    broken.extend(admission::limit_violations(state, &entry));
-    check_cluster_facts_age(state, &entry, &mut broken);
-    broken.extend(fences::unfenced_violation(state, entry.cluster()));
+    check_permit(state, known, claim, &mut broken);
+    // The first step of a plan starts the whole plan, and a later one starts no action.
+    let action = state.entries.get(known.lease_holder());
+    let starting = action.filter(|action| action.view.state == EntryState::Permitted);
+    let starting = starting.map(|action| reassessed(state, action));
+    if let Some(entry) = &starting {
+        check_phase_and_approval(state, entry, &mut broken);
+        broken.extend(admission::limit_violations(state, entry));
+        check_cluster_facts_age(state, entry, &mut broken);
+    }
+    if broken.is_empty() {
+        broken = plan::claim_violations(state, known);
+    }
+    broken.extend(fences::unfenced_violation(state, known.cluster()));
     if !broken.is_empty() {
         return Reply::Refused { violations: broken };
     }
     let now = state.now();
     let act_deadline = now.plus_ms(state.settings.act_deadline_ms);
-    let token = entry
-        .view
-        .tokens
-        .values()
-        .max()
-        .copied()
-        .unwrap_or_default();
-    entry.view.standing_approval_by = standing::approver(state, &entry);
-    entry.view.claim = Some(claim.clone());
-    entry.view.actuator_epoch = Some(claim.actuator_epoch);
+    let token = known.view.tokens.values().max().copied();
+    let step = known.view.step_of.clone();
+    let step = step.map(|plan| (plan, known.view.work.action().clone()));
     let covered = act_deadline.plus_ms(state.settings.clock_jump_ms);
-    let held: BTreeSet<_> = entry
+    let held: BTreeSet<_> = known
         .scopes()
         .iter()
         .filter_map(|scope| state.leases.lease_id_for_scope(scope))
@@ -83,32 +78,47 @@ pub(crate) fn claim_permit(state: &mut State, claim: &ClaimRequest) -> Reply {
         state.leases.set_expiry(id, until);
         state.leases.set_preemption_time(id, None);
     }
-    match ledger::transition_with(state, &claim.entry, LedgerEvent::Claim, |e| *e = entry) {
-        Ok(_) => {
-            history_limits::record_claim(state, &claim.entry);
-            guard::count_unapproved_protected_claim(state, &claim.entry);
-            mitigation::count_unapproved_claim(state, &claim.entry);
-            second_offer::follow_claim(state, &claim.entry);
-            suggested_amounts::record(state, &claim.entry);
-            budget::record_reservation(state, &claim.entry);
-            let (entry, digest, actuator_epoch) = (
-                claim.entry.clone(),
-                claim.digest.clone(),
-                claim.actuator_epoch,
-            );
-            Reply::Claimed {
-                claim: ClaimBody {
-                    entry,
-                    digest,
-                    actuator_epoch,
-                    claimed_at: now,
-                    act_deadline,
-                    token,
-                },
-            }
+    let record = |entry: &mut Entry| {
+        entry.view.claim = Some(claim.clone());
+        entry.view.actuator_epoch = Some(claim.actuator_epoch);
+    };
+    if let Some(mut entry) = starting {
+        let id = entry.id().clone();
+        entry.view.standing_approval_by = standing::approver(state, &entry);
+        record(&mut entry);
+        if let Err(why) = ledger::transition_with(state, &id, LedgerEvent::Claim, |e| *e = entry) {
+            return ledger::refusal(state, why);
         }
-        Err(why) => ledger::refusal(state, why),
+        history_limits::record_claim(state, &id);
+        guard::count_unapproved_protected_claim(state, &id);
+        origin::count_unapproved_claim(state, &id);
+        second_offer::follow_claim(state, &id);
+        suggested_amounts::record(state, &id);
+        budget::record_reservation(state, &id);
     }
+    if let Some((id, part)) = step {
+        _ = ledger::transition_with(state, &claim.entry, LedgerEvent::Claim, record);
+        plan::follow_claim(state, &id, &part);
+    }
+    Reply::Claimed {
+        claim: ClaimBody {
+            entry: claim.entry.clone(),
+            digest: claim.digest.clone(),
+            actuator_epoch: claim.actuator_epoch,
+            claimed_at: now,
+            act_deadline,
+            token: token.unwrap_or_default(),
+        },
+    }
+}
+
+/// Returns the entry with the highest severity and the highest cost that are known now.
+fn reassessed(state: &State, known: &Entry) -> Entry {
+    let mut entry = known.clone();
+    entry.view.severity = admission::current_severity(state, known);
+    let cost = admission::current_pod_cost(state, known);
+    entry.view.cost_pods = known.view.cost_pods.max(cost);
+    entry
 }
 
 pub(crate) fn is_sha256(digest: &Digest) -> bool {
@@ -164,7 +174,10 @@ fn check_permit(state: &State, entry: &Entry, claim: &ClaimRequest, broken: &mut
     }
     for scope in entry.scopes() {
         let token: FencingToken = entry.view.tokens.get(&scope).copied().unwrap_or_default();
-        if !state.leases.is_held_with_token(&scope, entry.id(), token) {
+        if !state
+            .leases
+            .is_held_with_token(&scope, entry.lease_holder(), token)
+        {
             no(
                 Invariant::I3,
                 state.wording().scope_lost(entry.id(), scope, token),

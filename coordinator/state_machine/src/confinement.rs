@@ -5,7 +5,7 @@
 use crate::entry::Entry;
 use crate::level::RuleLevel;
 use crate::state::State;
-use crate::{bounds, roles};
+use crate::{bounds, origin, roles};
 use picket_core::access::Target;
 use picket_core::coordination::Command;
 use picket_core::ids::{ClusterName, Principal};
@@ -102,7 +102,7 @@ pub(crate) fn journal_violation(
 pub(crate) fn gap_violation(state: &State, entry: &Entry) -> Option<Violation> {
     let cluster = entry.cluster();
     let since = state.clusters.get(cluster)?.recent.watched_since?;
-    (is_confined(state, cluster) && entry.evidence_read_at()? < since).then(|| {
+    (is_confined(state, cluster) && origin::evidence_read_at(state, entry)? < since).then(|| {
         let why = state.wording().evidence_predates_link(cluster);
         Violation::new(LimitRule::StaleEvidence, Some(Invariant::I11), why)
     })

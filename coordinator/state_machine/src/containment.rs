@@ -5,11 +5,8 @@ use crate::entry::Entry;
 use crate::level::RuleLevel;
 use crate::reply::Reply;
 use crate::state::State;
-use crate::{
-    denials, facts, hold, mitigation, model_proposal, offer, preview, second_offer, shared_revert,
-    standing,
-};
-use picket_core::action::RemediationKind;
+use crate::{change, denials, facts, hold, origin, preview, second_offer, shared_revert, standing};
+use picket_core::action::{Action, RemediationKind};
 use picket_core::ids::{AgentKind, EntryId, Principal};
 use picket_core::limits::{BlastRadius, LimitRule, RolloutCost, Violation, callers_would_notice};
 
@@ -24,25 +21,26 @@ pub(crate) fn approval_reasons(state: &State, entry: &Entry) -> Vec<Violation> {
         return Vec::new();
     }
     let held = hold::approval_reason(state, entry);
+    let others = change::other_parts(entry.view.work.action());
+    let actions = std::iter::once(entry.view.work.action()).chain(&others);
     preview::approval_reason(entry)
         .into_iter()
-        .chain(model_proposal::approval_reason(state, entry))
+        .chain(origin::reason_of_model(state, entry))
         .chain(held)
         .chain(shared_revert::approval_reason(state, entry))
         .chain(reason_of_kind(state, entry))
-        .chain(reason_of_unknown_callers(state, entry))
+        .chain(actions.filter_map(|action| reason_of_unknown_callers(state, action)))
         .chain(second_offer::approval_reason(state, entry))
         // The dashboard leads with the first reason, and these must not hide a warning.
-        .chain(offer::approval_reason(state, entry))
-        .chain(mitigation::approval_reason(state, entry))
+        .chain(change::approval_reasons(state, entry))
+        .chain(origin::reason_of_agent(state, entry))
         .chain(standing::approval_reason(state, entry))
         .collect()
 }
 
 /// An empty service graph does not show that a service has no callers. Below rule level 14, no
 /// stored facts have `callers_unknown`.
-fn reason_of_unknown_callers(state: &State, entry: &Entry) -> Option<Violation> {
-    let action = entry.view.work.action();
+fn reason_of_unknown_callers(state: &State, action: &Action) -> Option<Violation> {
     let known = facts::of_service(state, &action.service)?;
     let asks = known.callers_unknown
         && state.settings.limits.blast_radius != BlastRadius::Cluster

@@ -53,6 +53,7 @@ pub(crate) fn ends_at(state: &State, entry: &Entry) -> Option<Timestamp> {
     let is_it = |e: &Entry| {
         e.id() != entry.id()
             && !e.is_undo()
+            && !e.is_step()
             && is_unresolved(e.view.state)
             && e.view.work.action().kind() == kind
             && e.view.work.action().service == *service
@@ -86,6 +87,7 @@ pub(crate) fn is_next_step(state: &State, entry: &Entry, resolved_at: Timestamp)
         let earlier = e.view.work.action();
         e.view.history.last() == Some(&settled)
             && !e.is_undo()
+            && !e.is_step()
             && e.view.child.is_none()
             && state.is_for_incident(e, entry.agent(), &entry.view.proposal.incident)
             && earlier.service == action.service

@@ -1,9 +1,11 @@
 //! A ledger entry with the data that only the coordinator uses.
 
+use crate::plan::Plan;
 use crate::planted::{Fault, is_planted};
 use picket_core::action::{Digest, Reversibility};
 use picket_core::coordination::LedgerEntry;
 use picket_core::ids::{AgentKind, ClusterName, EntryId, ServiceId};
+use picket_core::ledger::EntryState;
 use picket_core::outcome::{Receipt, Report};
 use picket_core::permit::PermitBody;
 use picket_core::proposal::{Proposal, Work};
@@ -31,6 +33,8 @@ pub(crate) struct Entry {
     /// True while it waits for a preview that only checks it, and that it can do without.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub awaits_check: bool,
+    #[serde(default, skip_serializing_if = "Plan::is_empty")]
+    pub plan: Plan,
 }
 
 impl Entry {
@@ -54,29 +58,30 @@ impl Entry {
         matches!(self.view.work, Work::Undo { .. })
     }
 
-    /// Returns true if a person requested the action, or a model suggested it.
-    pub(crate) const fn is_requested(&self) -> bool {
-        self.view.requested_by.is_some() || self.view.suggestion.is_some()
+    /// Returns true for a change or an undo that runs step by step.
+    pub(crate) const fn is_plan(&self) -> bool {
+        !self.view.steps.is_empty()
     }
 
-    pub(crate) const fn is_playbook(&self) -> bool {
-        self.view.playbook.is_some()
+    /// Returns true for a plan between its first claim and its end.
+    pub(crate) fn is_running_plan(&self) -> bool {
+        self.is_plan() && self.view.state == EntryState::Claimed
     }
 
-    /// Returns true if people or their models chose the action, so that it says nothing about the agent.
-    pub(crate) const fn is_chosen_by_people(&self) -> bool {
-        self.is_requested() || self.is_playbook()
+    /// Returns true for one step of a plan. Limits and records count only the plan.
+    pub(crate) const fn is_step(&self) -> bool {
+        self.view.step_of.is_some()
+    }
+
+    /// Returns the entry that holds the lease: a step's plan, or else this one.
+    pub(crate) fn lease_holder(&self) -> &EntryId {
+        self.view.step_of.as_ref().unwrap_or(&self.view.id)
     }
 
     /// Returns the playbook's name and the workload.
     pub(crate) fn playbook_and_service(&self) -> Option<(&str, &ServiceId)> {
         let named = self.view.playbook.as_ref()?;
         Some((named.name.as_str(), &self.view.work.action().service))
-    }
-
-    /// Returns when the agent read its evidence. A request rests on the observer's facts alone.
-    pub(crate) fn evidence_read_at(&self) -> Option<Timestamp> {
-        (!self.is_requested()).then_some(self.evidence_echo)
     }
 
     /// Returns true if the entry has an approval for its own action digest that was given in this
@@ -96,7 +101,8 @@ impl Entry {
     /// Returns the actuator's record of the change, which an undo needs. `None` if the action is
     /// irreversible or changed nothing.
     pub(crate) fn undo_receipt(&self) -> Option<&Receipt> {
-        if self.is_undo() || self.view.work.action().kind().reversibility() == Reversibility::None {
+        let undo = self.view.work.action().kind().reversibility();
+        if self.is_undo() || self.is_step() || undo == Reversibility::None {
             return None;
         }
         match &self.view.report {
@@ -124,7 +130,7 @@ impl Entry {
 
     /// Returns true if the entry reserves pods of the disruption budget.
     pub(crate) fn reserves_budget(&self) -> bool {
-        self.view.state.holds_budget() || self.waits_for_fence()
+        (self.view.state.holds_budget() || self.waits_for_fence()) && !self.is_step()
     }
 
     /// Returns true if the entry is in a terminal state and no delayed write for it can still reach
@@ -136,7 +142,7 @@ impl Entry {
     /// Returns true if no actuator has claimed the entry yet: it waits for a scope, an approval,
     /// fresh evidence from its agent, or the claim itself.
     pub(crate) const fn is_before_claim(&self) -> bool {
-        use picket_core::ledger::EntryState as S;
+        use EntryState as S;
         matches!(
             self.view.state,
             S::Queued | S::AwaitingApproval | S::Approved | S::Permitted
@@ -154,5 +160,6 @@ pub(crate) fn new_entry(id: EntryId, work: Work, proposal: Proposal) -> Entry {
         permit: None,
         evidence_echo,
         awaits_check: false,
+        plan: Plan::default(),
     }
 }

@@ -1,5 +1,6 @@
 //! Expires entries, leases and other deadlines by the replicated clock.
 
+use crate::plan::{self, Halt};
 use crate::state::State;
 use crate::{
     approval_wait, cooldown, denials, hold, investigator, lasting, lease, ledger, obstacles, phase,
@@ -44,6 +45,7 @@ pub(crate) fn expire_overdue(state: &mut State) {
         if preview::skip_check(state, &id)
             || investigator::end_wait(state, &id)
             || approval_wait::ask_agent_again(state, &id)
+            || plan::interrupt(state, &id, Halt::Deadline)
         {
             continue;
         }

@@ -11,6 +11,7 @@ use picket_core::ids::{ClusterName, ServiceId};
 use picket_core::limits::LimitRule;
 use picket_core::playbook::PLAYBOOKS_MAX;
 use picket_core::revert::OFFERS_MAX;
+use picket_core::steps::ATTESTED_MAX;
 use picket_core::time::Timestamp;
 use std::collections::BTreeSet;
 
@@ -85,17 +86,25 @@ fn storable_facts(level: RuleLevel, facts: &ClusterFacts, echo: Timestamp) -> Cl
         if level >= RuleLevel::REVERTS {
             known.reverts = offered.filter(claim::is_sha256).take(OFFERS_MAX).collect();
         }
+        let steps = std::mem::take(&mut known.restores).into_iter();
+        if level >= RuleLevel::CHANGES {
+            known.restores = steps.filter(claim::is_sha256).take(ATTESTED_MAX).collect();
+        }
     }
     guard::strip_facts_unknown_at_rule_level(level, facts)
 }
 
-/// Facts from below [`RuleLevel::KEPT_DATA`] lack the workloads' data, and observers send only
-/// changes. So they count as stale, and no change fits them until all were sent again.
+/// Observers send only changes, so after a raise to a level that keeps more of the facts, no change
+/// fits until all were sent again. Without the workloads' data, the facts also count as stale.
 pub(crate) fn follow_new_level(state: &mut State, level: RuleLevel) {
-    if state.rule_level() < RuleLevel::KEPT_DATA && level >= RuleLevel::KEPT_DATA {
-        for facts in state.clusters.values_mut().flat_map(|book| &mut book.facts) {
-            facts.seq = 0;
+    let before = state.rule_level();
+    let reaches = |switch| before < switch && level >= switch;
+    for facts in state.clusters.values_mut().flat_map(|book| &mut book.facts) {
+        if reaches(RuleLevel::KEPT_DATA) {
             facts.echo = Timestamp::default();
+        }
+        if reaches(RuleLevel::KEPT_DATA) || reaches(RuleLevel::CHANGES) {
+            facts.seq = 0;
         }
     }
 }

@@ -32,6 +32,7 @@ fn is_same_action_elsewhere(entry: &Entry, other: &Entry) -> bool {
         && one.service.namespace == two.service.namespace
         && one.service.cluster != two.service.cluster
         && !other.is_undo()
+        && !other.is_step()
 }
 
 fn find_hindrance<'a>(state: &'a State, entry: &Entry) -> Option<Hindrance<'a>> {

@@ -4,8 +4,7 @@
 use crate::phase::{self, DiagnosisVerdict, IncidentCountResult};
 use crate::reply::Reply;
 use crate::state::State;
-use crate::track_record::TrackRecord;
-use crate::{authority, bounds, confinement, grade, lasting, ledger, sample};
+use crate::{authority, bounds, confinement, grade, lasting, ledger, origin, sample};
 use picket_core::foreign::ForeignEvidence;
 use picket_core::ids::EntryId;
 use picket_core::limits::LimitRule;
@@ -29,12 +28,13 @@ pub(crate) fn record_manual_change_evidence(
         return refused;
     }
     let proposal = &entry.view.proposal;
-    if entry.was_claimed() || entry.is_undo() || entry.is_chosen_by_people() || proposal.replay {
+    let is_evidence = !(entry.was_claimed() || entry.is_undo() || proposal.replay);
+    let Some(record) = origin::rules(state, entry).record.filter(|_| is_evidence) else {
         if !evidence.agrees && lasting::mark_failed(state, |one| one.entry == *id) {
             return Reply::Done;
         }
         return Reply::refused(LimitRule::NotAllowed, state.wording().not_evidence(id));
-    }
+    };
     if entry.view.by_others.is_some() {
         return Reply::Done;
     }
@@ -51,7 +51,7 @@ pub(crate) fn record_manual_change_evidence(
         diagnosed: true,
         stated: None,
         correct: evidence.agrees,
-        record: TrackRecord::of_proposal(state, proposal),
+        record,
     };
     if !confinement::is_confined(state, entry.cluster()) {
         if matches!(

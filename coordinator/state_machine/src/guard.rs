@@ -5,7 +5,8 @@ use crate::entry::Entry;
 use crate::level::RuleLevel;
 use crate::planted::{Fault, is_planted};
 use crate::state::State;
-use crate::{admission, containment, facts, shared_revert};
+use crate::{admission, change, containment, facts, shared_revert};
+use picket_core::action::Action;
 use picket_core::facts::{ClusterFacts, ServiceFacts};
 use picket_core::guard::{Guard, check_guard};
 use picket_core::ids::EntryId;
@@ -20,17 +21,26 @@ pub(crate) fn approval_reasons(state: &State, entry: &Entry) -> Vec<Violation> {
     if state.rule_level() < RuleLevel::PROTECTED_WORKLOADS || entry.is_undo() {
         return Vec::new();
     }
-    let action = entry.view.work.action();
-    // A service that is missing from the cluster facts needs no approval here, because the limit
-    // checks deny the action.
-    let Some(known) = facts::of_service(state, &action.service) else {
-        return Vec::new();
-    };
     // The dashboard leads with the first reason, and lost data cannot be brought back.
-    let mut reasons = check_data(action, known);
+    let mut reasons = check_workloads(state, entry, check_data);
     reasons.retain(|_| !is_planted(Fault::ErasureIgnored));
-    reasons.extend(check_guard(action, known));
+    reasons.extend(check_workloads(state, entry, check_guard));
     state.worded(reasons)
+}
+
+/// Checks each workload that the action writes. One that is missing from the facts needs no
+/// approval here, because the limits deny the action.
+fn check_workloads(
+    state: &State,
+    entry: &Entry,
+    check: fn(&Action, &ServiceFacts) -> Vec<Violation>,
+) -> Vec<Violation> {
+    let action = entry.view.work.action();
+    let others = change::other_parts(action);
+    let all = std::iter::once(action).chain(&others);
+    all.filter_map(|part| Some(check(part, facts::of_service(state, &part.service)?)))
+        .flatten()
+        .collect()
 }
 
 /// Returns true if the workload is protected, so that an operator must approve the action (I13).
@@ -53,9 +63,7 @@ pub(crate) fn attach_approval_reasons(state: &State, entry: &mut Entry) {
 /// Adds what the reviewer of a pull request must read, because its merge is the approval. The
 /// actuator writes the request before the entry gets its other reasons.
 pub(crate) fn attach_warnings_for_reviewer(state: &State, entry: &mut Entry) {
-    let action = entry.view.work.action();
-    let known = facts::of_service(state, &action.service);
-    let mut warnings = known.map_or_else(Vec::new, |known| check_data(action, known));
+    let mut warnings = check_workloads(state, entry, check_data);
     let note = shared_revert::note_for_approver(state, entry);
     warnings.extend(note.filter(|_| admission::needs_approval(state, entry)));
     attach(entry, warnings);

@@ -32,6 +32,14 @@ pub(crate) fn freeze_violation(
     check_freezes(freezes, agent, action, now)
 }
 
+pub(crate) fn breaker_violation(state: &State, cluster: &ClusterName) -> Option<Violation> {
+    let breaker = state.clusters.get(cluster)?.recent.breaker.as_ref()?;
+    let is_forgotten =
+        is_planted(Fault::BreakerClosesWithTime) && state.now().since_ms(breaker.since) > 60_000;
+    let why = state.wording().breaker_open(cluster, &breaker.why);
+    (!is_forgotten).then(|| Violation::new(LimitRule::BreakerOpen, None, why))
+}
+
 /// Returns the history-based limits that the action violates. The caller exempts undos.
 pub(crate) fn find_violations(state: &State, entry: &Entry) -> Vec<Violation> {
     let (now, rules, action) = (
@@ -47,17 +55,7 @@ pub(crate) fn find_violations(state: &State, entry: &Entry) -> Vec<Violation> {
     let Some(recent) = state.clusters.get(cluster).map(|book| &book.recent) else {
         return broken;
     };
-    let forgotten = |breaker: &&BreakerView| {
-        is_planted(Fault::BreakerClosesWithTime) && now.since_ms(breaker.since) > 60_000
-    };
-    if let Some(breaker) = recent
-        .breaker
-        .as_ref()
-        .filter(|breaker| !forgotten(breaker))
-    {
-        let why = state.wording().breaker_open(cluster, &breaker.why);
-        broken.push(Violation::new(LimitRule::BreakerOpen, None, why));
-    }
+    broken.extend(breaker_violation(state, cluster));
     let hour_ago = now.plus_ms(-state.settings.hour_ms);
     let acts = recent.acts.iter().filter(|act| act.at > hour_ago).count();
     if acts >= rules.max_actions_per_hour as usize {
@@ -85,18 +83,26 @@ pub(crate) fn oscillation_violation(state: &State, entry: &Entry) -> Option<Viol
     let action = entry.view.work.action();
     let recent = &state.clusters.get(entry.cluster())?.recent;
     let hour_ago = state.now().plus_ms(-state.settings.hour_ms);
-    let mut here = recent
-        .acts
-        .iter()
-        .rev()
-        .filter(|act| act.at > hour_ago && act.service == action.service);
-    let why = here
-        .find_map(|act| reversal_reason(&action.remediation, &act.remediation, state.wording()))?;
-    Some(Violation::new(
-        LimitRule::Oscillation,
-        None,
-        state.wording().oscillation(&action.service, why),
-    ))
+    let parts = action.parts();
+    let acts = recent.acts.iter().rev();
+    let here =
+        acts.filter(|act| act.at > hour_ago && act.service.namespace == action.service.namespace);
+    let mut earlier = here.flat_map(|act| {
+        let (service, remediation) = (act.service.clone(), act.remediation.clone());
+        Action {
+            service,
+            remediation,
+        }
+        .parts()
+    });
+    let why = earlier.find_map(|done| {
+        let mut same = parts.iter().filter(|part| part.service == done.service);
+        let why = same.find_map(|part| {
+            reversal_reason(&part.remediation, &done.remediation, state.wording())
+        })?;
+        Some(state.wording().oscillation(&done.service, why))
+    })?;
+    Some(Violation::new(LimitRule::Oscillation, None, why))
 }
 
 /// Adds a claimed action to the cluster's history of the last hour, unless it is an undo.

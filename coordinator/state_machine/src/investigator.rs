@@ -1,15 +1,14 @@
 //! The rules for Picket's own model. They exist from [`RuleLevel::INVESTIGATOR`] on, and none of
 //! them permits anything.
 
-use crate::entry::{Entry, new_entry};
+use crate::entry::Entry;
 use crate::level::RuleLevel;
 use crate::state::State;
-use crate::{admission, ledger, obstacles, phase, playbook, preview, propose};
+use crate::{admission, ledger, obstacles, origin, phase, preview, propose};
 use picket_core::ids::{AgentKind, EntryId, Principal};
 use picket_core::ledger::{EntryState, LedgerEvent};
 use picket_core::limits::{LimitRule, Violation};
 use picket_core::phase::Phase;
-use picket_core::proposal::{Proposal, Work};
 use picket_core::rules::Ruled;
 
 /// The agent ends a wait for the model after 45 s. This covers an agent that does not.
@@ -17,28 +16,18 @@ pub(crate) const MODEL_WAIT_TTL_MS: i64 = 60_000;
 
 /// Returns false if the proposal would reach a person or be denied, because neither may wait for a
 /// model. A preview may turn it into a pull request, so [`wait_after_preview`] decides in that case.
-pub(crate) fn would_run_unattended(
-    state: &State,
-    proposal: &Proposal,
-    rules: Option<&Ruled>,
-) -> bool {
+pub(crate) fn would_run_unattended(state: &State, entry: &Entry, rules: Option<&Ruled>) -> bool {
+    let proposal = &entry.view.proposal;
     if state.rule_level() < RuleLevel::INVESTIGATOR || state.stop.set || proposal.replay {
         return false;
     }
-    let action = proposal.action.clone();
-    let mut entry = new_entry(EntryId::default(), Work::Do { action }, proposal.clone());
-    entry.view.severity = admission::current_severity(state, &entry);
-    entry.view.cost_pods = admission::current_pod_cost(state, &entry);
-    if proposal.is_playbook() {
-        entry.view.playbook = playbook::find_due(state, &proposal.action).map(Box::new);
-    }
-    let broken = admission::limit_violations(state, &entry);
-    (broken.is_empty() || obstacles::will_pass(state, &entry, &broken))
+    let broken = admission::limit_violations(state, entry);
+    (broken.is_empty() || obstacles::will_pass(state, entry, &broken))
         && propose::check_user_rules(state, proposal, rules).is_none()
-        && propose::check_duplicate(state, &entry).is_none()
-        && phase::effective_phase(state, &entry) != Phase::Observe
-        && !admission::lacks_approval(state, &entry)
-        && !preview::is_needed(state, &entry)
+        && propose::check_duplicate(state, entry).is_none()
+        && phase::effective_phase(state, entry) != Phase::Observe
+        && !admission::lacks_approval(state, entry)
+        && !preview::is_needed(state, entry)
 }
 
 /// Marks a new entry that a model must judge, unless its preview sends it to a person.
@@ -87,7 +76,7 @@ pub(crate) fn end_other_steps(state: &mut State, approved: &EntryId) {
         let suggestion = entry.view.suggestion.as_ref();
         suggestion.is_some_and(|suggestion| suggestion.by.owner == owner)
     };
-    let is_of_rules = |entry: &Entry| !entry.is_requested() && !entry.is_undo();
+    let is_of_rules = |entry: &Entry| origin::rules(state, entry).is_from_agent && !entry.is_undo();
     let open = state.open.iter().filter_map(|id| state.entries.get(id));
     let others = open.filter(|other| {
         let are_rivals = (is_of_model(chosen) && is_of_rules(other))

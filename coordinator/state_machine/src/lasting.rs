@@ -5,10 +5,10 @@
 use crate::data::phases::WatchedSaving;
 use crate::phase::{self, DiagnosisVerdict};
 use crate::state::State;
-use crate::track_record::TrackRecord;
 use crate::{confinement, facts};
 use picket_core::cause::Cause;
 use picket_core::ids::EntryId;
+use picket_core::origin::TrackRecord;
 use picket_core::proposal::Proposal;
 use picket_core::requests::{REQUESTS_TOO_LOW, RequestChange};
 

@@ -7,7 +7,9 @@ use crate::level::RuleLevel;
 use crate::reply::Reply;
 use crate::state::State;
 use crate::waiting::WaiterId;
-use crate::{budget, containment, cooldown, history_limits, lasting, lease, planted, playbook};
+use crate::{
+    budget, containment, cooldown, history_limits, lasting, lease, plan, planted, playbook,
+};
 use picket_core::ids::EntryId;
 use picket_core::invariants::Invariant;
 use picket_core::ledger::{EntryState, ForbiddenTransition, LedgerEvent, next_state};
@@ -112,7 +114,7 @@ fn edit_and_transition(
     };
     let (cluster, parent) = (entry.cluster().clone(), entry.view.parent.clone());
     let (claimed, undo, reserves) = (
-        entry.was_claimed(),
+        entry.was_claimed() && !entry.is_step(),
         entry.is_undo(),
         entry.reserves_budget(),
     );
@@ -124,6 +126,9 @@ fn edit_and_transition(
     set_deadline(state, id, until);
     if from == EntryState::Queued {
         state.waiting.remove_by_id(&WaiterId::Entry(id.clone()));
+    }
+    if from == EntryState::Permitted && to.is_terminal() {
+        plan::cancel_step(state, id);
     }
     if !reserved && reserves {
         budget::record_reservation(state, id);
@@ -178,8 +183,12 @@ pub(crate) fn confirm_fence(state: &mut State, id: &EntryId) {
     };
     let reserved = entry.reserves_budget();
     entry.view.fenced = true;
+    let plan = entry.view.step_of.clone();
     append_to_change_log(state, id);
     release_resources(state, id, reserved);
+    if let Some(plan) = plan {
+        confirm_fence(state, &plan);
+    }
 }
 
 /// Updates the entry of the original action when its undo changes state [M14].

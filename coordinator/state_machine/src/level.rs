@@ -88,13 +88,14 @@ switches! {
     30 JUDGED_PREVIEWS "An unattended repair waits for a model once its preview asks for no person."
     30 SINGLE_VERDICTS "Only the first verdict on an incident counts."
     30 LEADER_CLOCK_JUMPS "A jump of the leader's clock shortens no lease, and its correction moves no time."
+    31 CHANGES "The remedy `change` exists, and one of several objects runs as a plan."
 }
 
 impl RuleLevel {
     /// The level at which every log begins.
     pub const FIRST: Self = Self(1);
     /// The newest level that this program knows.
-    pub const NEWEST: Self = Self(30);
+    pub const NEWEST: Self = Self(31);
 
     pub(crate) fn wording(self) -> Wording {
         if self < Self::PLAIN_WORDING {

@@ -10,7 +10,8 @@ use crate::level::RuleLevel;
 use crate::state::State;
 use crate::waiting::WaiterId;
 use crate::{
-    admission, approval_wait, confinement, facts, first_cluster, ledger, queue, undo_budget,
+    admission, approval_wait, budget, confinement, facts, first_cluster, ledger, origin, queue,
+    undo_budget,
 };
 use picket_core::ids::EntryId;
 use picket_core::invariants::Invariant;
@@ -23,6 +24,12 @@ use picket_core::time::Timestamp;
 const QUEUE_TTLS_FOR_LIMITS: i64 = 3;
 /// The actuator renders one change after another, and many workloads can fail at once.
 const PREVIEW_TTL_MS: i64 = 10 * 60_000;
+
+/// Returns how long an entry, or the next step of a plan, waits for room.
+pub(crate) const fn wait_for_room_ms(state: &State) -> i64 {
+    let queue_ttl_ms = state.settings.queue_ttl_ms;
+    queue_ttl_ms.saturating_mul(QUEUE_TTLS_FOR_LIMITS)
+}
 
 /// Returns the later deadline of an entry that waits for a limit, if it is still ahead.
 pub(crate) fn extended_deadline(state: &State, id: &EntryId) -> Option<Timestamp> {
@@ -43,12 +50,7 @@ pub(crate) fn extended_deadline(state: &State, id: &EntryId) -> Option<Timestamp
         )
     });
     let waits_for_grade = entry.violations.iter().any(|v| v.rule == L::OtherCluster);
-    let mut until = since.plus_ms(
-        state
-            .settings
-            .queue_ttl_ms
-            .saturating_mul(QUEUE_TTLS_FOR_LIMITS),
-    );
+    let mut until = since.plus_ms(wait_for_room_ms(state));
     if waits_for_grade {
         // The entry must outlast that wait, to get its turn or go to a person.
         until = until.plus_ms(first_cluster::wait_ms(state));
@@ -73,9 +75,11 @@ pub(crate) fn will_pass(state: &State, entry: &Entry, broken: &[Violation]) -> b
     let Some(known) = known.and_then(|book| book.facts.as_ref()) else {
         return false;
     };
-    let (rules, action) = (&state.settings.limits, entry.view.work.action());
     let passes = |violation: &Violation| match violation.rule {
-        LimitRule::FleetBudget => can_ever_fit(rules, known, action, entry.view.cost_pods),
+        LimitRule::FleetBudget => {
+            let (action, pods) = budget::demand(state, known, entry);
+            can_ever_fit(&state.settings.limits, known, &action, pods)
+        }
         LimitRule::StaleEvidence => {
             entry.view.state == EntryState::Queued
                 || approval_wait::applies(state, entry)
@@ -234,7 +238,8 @@ pub(crate) fn request_for_evidence(state: &State, entry: &Entry) -> Option<Viola
         Some(_) => 0,
         None => settings.limits.evidence_ttl_ms - settings.permit_ttl_ms,
     };
-    let overdue_ms = state.now().since_ms(entry.evidence_read_at()?) - due_ms;
+    let read_at = origin::evidence_read_at(state, entry)?;
+    let overdue_ms = state.now().since_ms(read_at) - due_ms;
     (overdue_ms > 0 && !entry.is_undo()).then(|| {
         let age_s = (due_ms + overdue_ms - overdue_ms % settings.refresh_ttl_ms.max(1)) / 1000;
         let why = if has_approver(state, entry) {

@@ -2,8 +2,9 @@
 
 use crate::planted::{Fault, is_planted};
 use crate::state::State;
-use crate::{requested, restrictions, steering};
+use crate::{origin, restrictions, steering};
 use picket_core::access::{AccessChange, Permission, Target};
+use picket_core::any_proposal;
 use picket_core::coordination::Command;
 use picket_core::fleet::FleetChange;
 use picket_core::ids::{AgentKind, ClusterName, EntryId, Principal, ServiceId};
@@ -128,11 +129,7 @@ pub(crate) fn needed_for(state: &State, who: &Principal, command: &Command) -> O
             _ => Need::for_mesh(P::Administer),
         },
         Command::ForgetAnswers { .. }
-        | Command::Propose { .. }
-        | Command::ProposeForModel { .. }
-        | Command::ProposeWithReasons { .. }
-        | Command::ProposeMitigation { .. }
-        | Command::ProposeRuled { .. }
+        | any_proposal!(_)
         | Command::Refresh { .. }
         | Command::Withdraw { .. }
         | Command::Register
@@ -154,7 +151,7 @@ pub(crate) fn needed_for(state: &State, who: &Principal, command: &Command) -> O
     })
 }
 
-pub(crate) fn need_of_request(request: &ActionRequest) -> Need {
+fn need_of_request(request: &ActionRequest) -> Need {
     let target = Target::service(&request.action.service).of_agent(AgentKind::Sre);
     Need::new(Permission::RequestAction, [target])
 }
@@ -167,7 +164,7 @@ fn need_of_verdict(state: &State, verdict: &Adjudication) -> Need {
     let entries = state.entries.values().map(|entry| &entry.view);
     let entries = entries.filter(|entry| {
         entry.proposal.incident == verdict.incident
-            && !requested::has_reserved_cause(state, &entry.proposal)
+            && !origin::has_cause_of_request(state, &entry.proposal)
     });
     let targets = std::iter::once(named.of_agent(verdict.agent)).chain(entries.map(Target::entry));
     Need::new(Permission::Judge, targets)

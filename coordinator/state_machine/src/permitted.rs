@@ -4,7 +4,7 @@ use crate::data::leases::LeaseHolder;
 use crate::entry::Entry;
 use crate::reply::{Reply, UnsignedDecision};
 use crate::state::State;
-use crate::{hold, lease, standing};
+use crate::{hold, lease, ledger, plan, standing};
 use ed25519_dalek::SigningKey;
 use picket_core::claim::ClaimConfirmation;
 use picket_core::coordination::{Answer, Decision, LedgerChange, WatchPage};
@@ -46,13 +46,13 @@ impl PermittedAction {
 
 impl State {
     /// Returns the entry's action in the form that can be signed as a permit; `None` unless the
-    /// entry is Permitted.
+    /// entry is Permitted. Of a plan, only the steps can be claimed.
     #[must_use]
     pub fn permitted_action(&self, entry: &EntryId) -> Option<PermittedAction> {
         let entry = self
             .entries
             .get(entry)
-            .filter(|e| e.view.state == EntryState::Permitted)?;
+            .filter(|e| e.view.state == EntryState::Permitted && !e.is_plan())?;
         Some(PermittedAction {
             body: entry.permit.clone()?,
         })
@@ -64,13 +64,24 @@ impl State {
 /// priorities because it had waited too long.
 pub(crate) fn issue_permit(state: &mut State, entry: &mut Entry, out_of_turn: bool) {
     let now = state.now();
-    let terms = lease::terms_for_entry(state, out_of_turn);
-    let tokens = lease::grant(
-        state,
-        LeaseHolder::Entry(entry.id().clone()),
-        &entry.scopes(),
-        terms,
-    );
+    let (holder, scopes) = (entry.lease_holder().clone(), entry.scopes());
+    let mut terms = lease::terms_for_entry(state, out_of_turn);
+    // A plan keeps its lease, which gets a new token for each step.
+    if entry.is_step() {
+        for scope in &scopes {
+            if let Some(held) = state.leases.release_if_held_by(scope, &holder) {
+                terms = held.terms;
+            }
+        }
+    }
+    let tokens = lease::grant(state, LeaseHolder::Entry(holder.clone()), &scopes, terms);
+    if entry.is_step()
+        && let Some(plan) = state.entries.get_mut(&holder)
+    {
+        plan.view.tokens.clone_from(&tokens);
+        ledger::append_to_change_log(state, &holder);
+    }
+    plan::begin(state, entry);
     hold::follow_permit(state, entry);
     entry.view.standing_approval_by = standing::approver(state, entry);
     entry.view.tokens.clone_from(&tokens);

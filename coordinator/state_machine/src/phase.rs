@@ -7,14 +7,15 @@ use crate::entry::Entry;
 use crate::level::RuleLevel;
 use crate::reply::Reply;
 use crate::state::State;
-use crate::track_record::TrackRecord;
 use crate::{
-    authority, bounds, cluster_cap, confinement, policy, sample, standing, taken, verdicts,
+    authority, bounds, cluster_cap, confinement, origin, policy, sample, standing, taken,
+    track_record, verdicts,
 };
 use picket_core::action::Action;
 use picket_core::ids::{AgentKind, EntryId, IncidentId, Principal};
 use picket_core::invariants::Invariant;
 use picket_core::limits::{LimitRule, Message, Violation, Wording};
+use picket_core::origin::TrackRecord;
 use picket_core::outcome::{Adjudication, Outcome};
 use picket_core::phase::{
     GateRule, Phase, PhaseState, evaluate_promotion_gate, evaluate_promotion_gate_with_wording,
@@ -268,7 +269,7 @@ pub(crate) fn count_judged_incident(
         record,
     } = judgement;
     let now = state.now();
-    let prefix = record.key_prefix();
+    let prefix = track_record::key_prefix(record);
     let key = format!("{prefix}{agent}/{episode}");
     let episode_ms = state.settings.episode_ms;
     if state
@@ -292,7 +293,7 @@ pub(crate) fn count_judged_incident(
         known.first_at.get_or_insert(now);
         known.last_at = Some(now);
     }
-    if let Some(counts) = record.separate_counts(known) {
+    if let Some(counts) = track_record::separate_counts(record, known) {
         counts.episodes += 1;
         counts.correct += u32::from(correct);
         // The agent named no cause, so its coverage is what it would be without this proposal.
@@ -336,9 +337,9 @@ pub(crate) fn count_verdict(
     let has_failed = |e: &&Entry| {
         state.is_for_incident(e, verdict.agent, incident)
             && e.was_claimed()
-            && !e.is_chosen_by_people()
+            && !e.is_step()
             && !e.is_undo()
-            && TrackRecord::of_proposal(state, &e.view.proposal) == TrackRecord::Diagnoses
+            && origin::rules(state, e).record == Some(TrackRecord::Diagnoses)
             && (!verdict.correct || matches!(e.view.outcome, Some(Outcome::NoEffect { .. })))
     };
     if verdict.record == TrackRecord::Mitigations
@@ -398,7 +399,7 @@ pub(crate) fn record_adjudication(
         diagnosed: judgement.diagnosed,
         stated: judgement.stated,
         correct: judgement.correct,
-        record: TrackRecord::of_verdict(state, judgement),
+        record: track_record::of_verdict(state, judgement),
     };
     match count_verdict(state, &judgement.incident, judged) {
         IncidentCountResult::Yes | IncidentCountResult::Already => {
@@ -419,15 +420,13 @@ pub(crate) fn record_adjudication(
 /// observes itself do not count towards a promotion. A regression in a joined cluster caps that
 /// cluster instead. A request or a playbook says nothing about the agent.
 pub(crate) fn count_regression(state: &mut State, id: &EntryId) {
-    let Some(entry) = state
-        .entries
-        .get(id)
-        .filter(|e| !e.is_undo() && !e.is_chosen_by_people())
-    else {
+    let Some(entry) = state.entries.get(id).filter(|e| !e.is_undo()) else {
+        return;
+    };
+    let Some(record) = origin::rules(state, entry).record else {
         return;
     };
     let (agent, cluster) = (entry.agent(), entry.cluster().clone());
-    let record = TrackRecord::of_proposal(state, &entry.view.proposal);
     if confinement::is_confined(state, &cluster) {
         let why = format!("{id} made {} worse", entry.view.work.action().service);
         cluster_cap::lower_after_regression(state, &cluster, why);
@@ -435,7 +434,7 @@ pub(crate) fn count_regression(state: &mut State, id: &EntryId) {
     }
     if record != TrackRecord::Diagnoses
         && let Some(counts) =
-            record.separate_counts(state.phases.by_agent.entry(agent).or_default())
+            track_record::separate_counts(record, state.phases.by_agent.entry(agent).or_default())
     {
         counts.regressed += 1;
     }

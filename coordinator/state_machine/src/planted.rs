@@ -112,11 +112,25 @@ pub enum Fault {
     SuggestionApproves,
     /// An action that erases a workload's data (I13) needs no approval.
     ErasureIgnored,
+    /// A general change needs no more approval than other actions.
+    ChangeTrusted,
+    /// The observer must attest only the first step of a change.
+    StepUnattested,
+    /// A step whose result is unknown is tried again.
+    StepRepeated,
+    /// STOP only pauses a plan, which goes on after a resume.
+    PlanOutlastsStop,
+    /// A plan that halts counts as failed, whatever has landed.
+    HalfPlanSilent,
+    /// A step's share of the budget leaves out the rollouts of earlier steps.
+    StepsAtOnce,
+    /// The undo of a plan also covers the steps that never landed.
+    UnwrittenStepUndone,
 }
 
 #[cfg(feature = "planted-faults")]
 impl Fault {
-    pub const ALL: [Self; 41] = [
+    pub const ALL: [Self; 48] = [
         Self::TokenOfThisNode,
         Self::ClockOfThisNode,
         Self::AnswersNotInSnapshot,
@@ -158,6 +172,13 @@ impl Fault {
         Self::StandingAfterItsEnd,
         Self::SuggestionApproves,
         Self::ErasureIgnored,
+        Self::ChangeTrusted,
+        Self::StepUnattested,
+        Self::StepRepeated,
+        Self::PlanOutlastsStop,
+        Self::HalfPlanSilent,
+        Self::StepsAtOnce,
+        Self::UnwrittenStepUndone,
     ];
 }
 

@@ -4,6 +4,7 @@
 use crate::entry::Entry;
 use crate::level::RuleLevel;
 use crate::phase;
+use crate::plan::{self, Halt};
 use crate::playbook;
 use crate::reply::Reply;
 use crate::second_offer;
@@ -150,12 +151,17 @@ pub(crate) fn set_policy(state: &mut State, who: &Principal, policy: &Policy) ->
     Reply::Done
 }
 
-/// Cancels the barred entries that no actuator has claimed. Undos are exempt.
+/// Cancels the barred entries that no actuator has claimed, and the remaining steps of barred
+/// plans. Undos are exempt.
 pub(crate) fn cancel_unclaimed(state: &mut State, is_barred: impl Fn(&State, &Entry) -> bool) {
     let open = state.open.iter().filter_map(|id| state.entries.get(id));
-    let barred = open.filter(|e| e.is_before_claim() && !e.is_undo() && is_barred(state, e));
+    let barred = open
+        .filter(|e| e.is_before_claim() || e.is_running_plan())
+        .filter(|e| !e.is_undo() && !e.is_step() && is_barred(state, e));
     let barred: Vec<EntryId> = barred.map(|e| e.id().clone()).collect();
     for id in barred {
-        second_offer::cancel(state, &id);
+        if !plan::interrupt(state, &id, Halt::Policy) {
+            second_offer::cancel(state, &id);
+        }
     }
 }

@@ -1,16 +1,18 @@
-//! Holds a suggestion, or an action on a workload that git may deploy, until the actuator has
-//! described its change. Below rule level 15, no stored facts ask for that. From level 27 on, they
-//! also hold an offer, so that nobody is asked to approve what the actuator would refuse.
+//! Holds a suggestion, a general change, or an action on a workload that git may deploy, until the
+//! actuator has described it. Below rule level 15, no stored facts ask for that. From level 27 on,
+//! they also hold an offer, so that nobody is asked to approve what the actuator would refuse.
 
 use crate::entry::Entry;
 use crate::reply::Reply;
 use crate::state::State;
 use crate::{
-    activity, admission, authority, facts, guard, investigator, ledger, obstacles, propose,
+    activity, admission, authority, change, facts, guard, investigator, ledger, obstacles, origin,
+    propose,
 };
+use picket_core::action::RemediationKind;
 use picket_core::ids::EntryId;
 use picket_core::ledger::{EntryState, LedgerEvent};
-use picket_core::limits::{LimitRule, Violation};
+use picket_core::limits::{LimitRule, Message, Violation};
 use picket_core::outcome::Outcome;
 use picket_core::preview::PreviewUpdate;
 
@@ -45,7 +47,9 @@ pub(crate) fn is_needed(state: &State, entry: &Entry) -> bool {
     let action = entry.view.work.action();
     let is_in_git =
         facts::of_service(state, &action.service).is_some_and(|known| known.needs_preview);
-    entry.view.suggestion.is_some() || (is_in_git && !action.kind().is_containment())
+    entry.view.suggestion.is_some()
+        || action.kind() == RemediationKind::Change
+        || (is_in_git && !action.kind().is_containment())
 }
 
 /// Marks the entry as waiting, if it must.
@@ -72,7 +76,7 @@ pub(crate) fn await_pull_request(state: &State, entry: &mut Entry) -> bool {
 pub(crate) fn hold_for_check(state: &State, entry: &mut Entry) -> bool {
     let known = facts::of_service(state, &entry.view.work.action().service);
     entry.awaits_check = known.is_some_and(|known| known.checks_offers)
-        && !entry.is_requested()
+        && origin::rules(state, entry).is_from_agent
         && admission::lacks_approval(state, entry);
     if entry.awaits_check {
         mark_pending(state, entry);
@@ -139,7 +143,14 @@ pub(crate) fn record(state: &mut State, id: &EntryId, update: &PreviewUpdate) ->
             .view
             .pull_request()
             .is_some_and(|one| one.merged_by.is_none());
+    let is_change = entry.view.work.action().kind() == RemediationKind::Change;
     let ttl_ms = match update {
+        PreviewUpdate::Ready { preview }
+            if is_pending && !change::is_covered_by(entry.view.work.action(), preview) =>
+        {
+            let why = state.wording().change_without_dry_run();
+            return cancel(state, id, why);
+        }
         PreviewUpdate::Ready { preview } if is_pending && !preview.is_pending => {
             let earlier = entry.view.preview.replace(preview.clone());
             if entry.view.suggestion.is_some() {
@@ -157,7 +168,9 @@ pub(crate) fn record(state: &mut State, id: &EntryId, update: &PreviewUpdate) ->
                 }
             } else if preview.needs_approval
                 || preview.request.is_some()
-                || !preview.diff.is_empty()
+                // The author of a direct change has seen its edits. A commit has a note.
+                || (is_change && !preview.note.is_empty())
+                || (!is_change && !preview.diff.is_empty())
             {
                 // A person who asked for the action has seen neither these lines nor this warning.
                 (entry.approval, entry.view.approved_by) = (None, None);
@@ -174,11 +187,7 @@ pub(crate) fn record(state: &mut State, id: &EntryId, update: &PreviewUpdate) ->
         }
         PreviewUpdate::Impossible { why } if is_pending || is_request_open => {
             activity::record_pull_request(state, &entry.view, "close_pull_request");
-            let reason = Violation::new(LimitRule::NotPossible, None, why.as_str());
-            let done = ledger::transition_with(state, id, LedgerEvent::Cancel, |e| {
-                e.view.violations = vec![reason]
-            });
-            return done.map_or_else(|why| ledger::refusal(state, why), |_| Reply::Done);
+            return cancel(state, id, why.into());
         }
         PreviewUpdate::Merged { by, after, at } if is_request_open => {
             for request in entry
@@ -217,6 +226,13 @@ pub(crate) fn record(state: &mut State, id: &EntryId, update: &PreviewUpdate) ->
     }
     ledger::append_to_change_log(state, id);
     Reply::Done
+}
+
+fn cancel(state: &mut State, id: &EntryId, why: Message) -> Reply {
+    let done = ledger::transition_with(state, id, LedgerEvent::Cancel, |e| {
+        e.view.violations = vec![Violation::new(LimitRule::NotPossible, None, why)]
+    });
+    done.map_or_else(|why| ledger::refusal(state, why), |_| Reply::Done)
 }
 
 /// Ends the entry of a merged pull request. The change is a person's, so Picket does not undo it,

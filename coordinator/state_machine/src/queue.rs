@@ -7,7 +7,8 @@ use crate::settings::Settings;
 use crate::state::State;
 use crate::waiting::{Waiter, WaiterId, WaiterRank};
 use crate::{
-    admission, facts, first_cluster, guard, lease, ledger, obstacles, permitted, phase, undo_budget,
+    admission, change, facts, first_cluster, guard, lease, ledger, obstacles, permitted, phase,
+    undo_budget,
 };
 use picket_core::action::{Action, RemediationKind};
 use picket_core::coordination::LeasePriority;
@@ -118,6 +119,7 @@ pub(crate) fn target_is_busy(state: &State, entry: &Entry) -> bool {
     let is_same_target = |other: &Action| {
         let reverts = action.remediation.revert().zip(other.remediation.revert());
         other.service == action.service
+            || change::overlaps(action, other)
             || (other.service.cluster == action.service.cluster
                 && reverts.is_some_and(|(one, two)| one.shares_object(two)))
     };
@@ -127,10 +129,10 @@ pub(crate) fn target_is_busy(state: &State, entry: &Entry) -> bool {
         .filter_map(|id| state.entries.get(id))
         .any(|e| {
             e.id() != entry.id()
-                && is_same_target(e.view.work.action())
                 && (e.view.state.is_unresolved_claim()
                     || e.view.state == EntryState::Observing
                     || e.waits_for_fence())
+                && is_same_target(e.view.work.action())
         })
 }
 
@@ -332,8 +334,8 @@ fn permit_queued_entry(state: &mut State, id: &EntryId, starved: bool) {
         guard::attach_approval_reasons(state, &mut entry);
         let elsewhere = first_cluster::approval_reason(state, &entry);
         entry.view.violations.extend(elsewhere);
-        if entry.is_playbook() && entry.view.violations.is_empty() {
-            entry.view.violations = admission::waived_violations(state, &entry);
+        if entry.view.violations.is_empty() {
+            entry.view.violations = admission::beyond_standing_approval(state, &entry);
         }
         let _ = ledger::transition_with(state, id, LedgerEvent::NeedApproval, |e| {
             e.view.severity = severity;

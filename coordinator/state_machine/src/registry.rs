@@ -5,13 +5,15 @@ use crate::entry::Entry;
 use crate::level::RuleLevel;
 use crate::reply::Reply;
 use crate::state::State;
-use crate::{bounds, phase, taken};
+use crate::{bounds, origin, phase, policy, taken};
 use picket_core::access::AccessChange;
 use picket_core::anomaly::Symptom;
+use picket_core::any_proposal;
 use picket_core::coordination::Command;
 use picket_core::ids::{AgentKind, IncidentId, Principal};
 use picket_core::limits::{LimitRule, Violation};
 use picket_core::manifest::{AGENTS_MAX, AgentManifest, ManifestError};
+use picket_core::origin::AllowedActions;
 use picket_core::phase::PhaseState;
 use picket_core::proposal::Proposal;
 use picket_core::quarantine::with_containment;
@@ -40,6 +42,11 @@ static BUILT_IN_WITH_MITIGATIONS: LazyLock<[Option<AgentManifest>; 3]> = LazyLoc
         .clone()
         .map(|one| one.map(AgentManifest::with_built_in_mitigations))
 });
+static BUILT_IN_WITH_CHANGES: LazyLock<[Option<AgentManifest>; 3]> = LazyLock::new(|| {
+    BUILT_IN_WITH_MITIGATIONS
+        .clone()
+        .map(|one| one.map(AgentManifest::with_changes))
+});
 
 impl State {
     /// Returns the manifests in force, those of the built-in agents first.
@@ -61,8 +68,10 @@ impl State {
                 &BUILT_IN_FROM_ELEVENTH
             } else if self.rule_level() < RuleLevel::MITIGATIONS {
                 &BUILT_IN_FROM_TWELFTH
-            } else {
+            } else if self.rule_level() < RuleLevel::CHANGES {
                 &BUILT_IN_WITH_MITIGATIONS
+            } else {
+                &BUILT_IN_WITH_CHANGES
             };
         let built_in = || all.iter().flatten().find(|one| one.name == agent);
         self.registered.get(&agent).or_else(built_in)
@@ -124,11 +133,7 @@ fn is_needed_for(sender: &Principal, command: &Command) -> bool {
     };
     let has_new_name = match command {
         Command::RegisterAgent { .. } => true,
-        Command::Propose { proposal }
-        | Command::ProposeForModel { proposal }
-        | Command::ProposeWithReasons { proposal }
-        | Command::ProposeMitigation { proposal }
-        | Command::ProposeRuled { proposal, .. } => is_new(proposal),
+        any_proposal!(proposal) => is_new(proposal),
         Command::UploadJournal { acts, .. } => acts.iter().any(|act| is_new(&act.proposal)),
         Command::ReportViolation { agent, .. } => agent.is_some_and(|agent| !agent.is_built_in()),
         _ => false,
@@ -185,10 +190,10 @@ pub(crate) fn register(state: &mut State, who: &Principal, manifest: &AgentManif
         Some(earlier) => {
             // A waiting entry would keep its place in the more urgent class.
             let is_less_urgent = manifest.priority != earlier.priority;
-            phase::cancel_unclaimed(state, |entry| {
+            policy::cancel_unclaimed(state, |state, entry| {
                 let (cause, action) = (entry.view.proposal.cause, entry.view.work.action());
-                let is_allowed =
-                    entry.is_chosen_by_people() || manifest.allows(cause, action.kind());
+                let is_allowed = origin::rules(state, entry).actions != AllowedActions::Manifest
+                    || manifest.allows(cause, action.kind());
                 entry.agent() == agent && (is_less_urgent || !is_allowed)
             });
         }

@@ -20,7 +20,8 @@ use crate::reply::Reply;
 use crate::state::State;
 use crate::token::{FencingTokenCounter, RESTORE_EPOCH_MAX};
 use crate::{
-    bounds, confinement, fences, fleet, lease, ledger, report, restore_gate, standing, stop, taken,
+    bounds, confinement, fences, fleet, lease, ledger, plan, report, restore_gate, standing, stop,
+    taken,
 };
 use picket_core::ids::{AgentKind, ClusterName, EntryId, Principal};
 use picket_core::ledger::{EntryState, LedgerEvent};
@@ -154,6 +155,7 @@ impl State {
                 ledger::set_deadline(state, id, None);
             }
         }
+        plan::follow_restore(state);
         state.end_command();
         Ok(self)
     }
@@ -190,7 +192,10 @@ pub(crate) fn process_journal_page(
     for act in acts {
         let id = &act.claim.entry;
         let known = state.entries.get(id).filter(|e| {
-            e.cluster() == cluster && e.view.digest == act.claim.digest && e.was_claimed()
+            e.cluster() == cluster
+                && e.view.digest == act.claim.digest
+                && e.was_claimed()
+                && !e.is_plan()
         });
         match (known.map(|e| e.view.state), &act.report) {
             // Process the report even if the entry is no longer Claimed: it may confirm that no
@@ -296,6 +301,7 @@ fn finish_journal_import(state: &mut State, cluster: &ClusterName) {
             e.cluster() == cluster
                 && e.view.state == EntryState::Claimed
                 && e.view.deadline.is_none()
+                && !e.is_plan()
         });
     let unnamed: Vec<EntryId> = unnamed.map(|e| e.id().clone()).collect();
     for id in unnamed {

@@ -2,12 +2,13 @@
 //! cherry-picking. A diagnosis that is not judged in time counts as wrong (docs/concepts/autonomy.md).
 
 use crate::data::phases::PendingJudgement;
+use crate::entry::Entry;
+use crate::origin;
 use crate::state::State;
-use crate::track_record::TrackRecord;
 use picket_core::action::Digest;
 use picket_core::ids::{AgentKind, IncidentId};
+use picket_core::origin::TrackRecord;
 use picket_core::phase::JudgementDue;
-use picket_core::proposal::Proposal;
 
 /// Number of days that an operator has to judge a diagnosis.
 const JUDGEMENT_DEADLINE_DAYS: i64 = 7;
@@ -25,11 +26,12 @@ fn is_sampled(incident: &IncidentId, one_in: u32) -> bool {
 }
 
 /// Queues a proposal's diagnosis for judgement, if its incident is in the sample.
-pub(crate) fn queue_if_sampled(state: &mut State, proposal: &Proposal) {
+pub(crate) fn queue_if_sampled(state: &mut State, entry: &Entry) {
+    let proposal = &entry.view.proposal;
     let incident = &proposal.incident;
     // What does not count towards the agent's accuracy needs no verdict.
     if proposal.replay
-        || TrackRecord::of_proposal(state, proposal) != TrackRecord::Diagnoses
+        || origin::rules(state, entry).record != Some(TrackRecord::Diagnoses)
         || !is_sampled(incident, state.settings.judge_one_in)
         || state.phases.sample.0.len() >= PENDING_JUDGEMENTS_MAX
     {

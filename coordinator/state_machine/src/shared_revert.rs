@@ -1,38 +1,52 @@
-//! A revert changes every workload that uses its object, so the safeguards of each apply. Below
-//! [`crate::RuleLevel::KEPT_DATA`], no stored facts name such a workload.
+//! A revert or a step changes every workload that uses its object, so the safeguards of each apply.
+//! Below [`crate::RuleLevel::KEPT_DATA`], no stored facts name such a workload.
 
 use crate::entry::Entry;
 use crate::state::State;
-use crate::{history_limits, hold, phase};
-use picket_core::action::Action;
+use crate::{change, history_limits, hold, phase};
+use picket_core::action::{Action, Digest, Remediation};
 use picket_core::facts::{SHARED_REVERTS_MAX, ServiceFacts};
 use picket_core::limits::{LimitRule, Message, Violation};
 use picket_core::phase::Phase;
+use picket_core::steps::ObjectStep;
 
 /// A message names this many workloads, and counts the others.
 const NAMES_MAX: usize = 8;
 
-/// Returns the revert as an action on each other workload that it changes.
+/// Returns what the action does to objects that several workloads can use, and its digests.
+fn shared_part(action: &Action) -> Option<(Remediation, Vec<Digest>)> {
+    if let Some(revert) = action.remediation.revert() {
+        return Some((action.remediation.clone(), vec![revert.digest()]));
+    }
+    let mut steps = action.remediation.steps().to_vec();
+    steps.retain(|step| step.workload(&action.service.cluster).is_none());
+    let digests: Vec<_> = steps.iter().map(ObjectStep::digest).collect();
+    (!digests.is_empty()).then_some((Remediation::Change { steps }, digests))
+}
+
+/// Returns that part as an action on each user of the objects, except those that the action names.
 fn effects_on_others<'a>(state: &'a State, entry: &Entry) -> Vec<(Action, &'a ServiceFacts)> {
     let action = entry.view.work.action();
     let book = state.clusters.get(entry.cluster());
     let facts = book.and_then(|book| book.facts.as_ref());
-    let (Some(revert), Some(facts)) = (action.remediation.revert(), facts) else {
+    let (Some((remediation, digests)), Some(facts)) = (shared_part(action), facts) else {
         return Vec::new();
     };
-    let digest = revert.digest();
+    let mut named: Vec<_> = change::written_workloads(action).collect();
+    named.push(action.service.clone());
     facts
         .services
         .iter()
-        .filter(|(id, _)| id.namespace == action.service.namespace && **id != action.service)
+        .filter(|(id, _)| id.namespace == action.service.namespace && !named.contains(id))
         .filter(|(_, known)| {
-            known.shared_reverts.contains(&digest)
+            let mut used = known.shared_reverts.iter().chain(&known.restores);
+            used.any(|digest| digests.contains(digest))
                 || known.shared_reverts.len() >= SHARED_REVERTS_MAX
         })
         .map(|(id, known)| {
             let effect = Action {
                 service: id.clone(),
-                remediation: action.remediation.clone(),
+                remediation: remediation.clone(),
             };
             (effect, known)
         })

@@ -1,6 +1,6 @@
 //! STOP, the emergency stop: blocks all actions until an operator resumes.
 
-use crate::entry::Entry;
+use crate::plan::{self, Halt};
 use crate::planted::{Fault, is_planted};
 use crate::reply::Reply;
 use crate::state::State;
@@ -31,10 +31,14 @@ pub(crate) fn set_stop(state: &mut State, who: &Principal, keep_undos: bool) -> 
     standing::end_where(state, ApprovalEnd::Stop, |_| true);
     let open: Vec<EntryId> = state.open.iter().cloned().collect();
     for id in open {
+        let goes_on = keep_undos && state.entries.get(&id).is_some_and(|e| e.is_undo());
+        if !goes_on && plan::interrupt(state, &id, Halt::Stop) {
+            continue;
+        }
         let Some(entry) = state.entries.get(&id).filter(|e| e.is_before_claim()) else {
             continue;
         };
-        if keep_undos && entry.is_undo() {
+        if goes_on {
             reissue_undo(state, &id);
         } else if !(is_planted(Fault::ClaimWithoutStopEpoch)
             && entry.view.state == EntryState::Permitted)
@@ -101,7 +105,8 @@ pub(crate) fn stop_view(state: &State) -> StopView {
     let open_claims = state
         .open
         .iter()
-        .filter(|id| state.entries.get(*id).is_some_and(Entry::waits_for_fence))
+        .filter_map(|id| state.entries.get(id))
+        .filter(|e| e.waits_for_fence() && !e.is_plan())
         .count() as u32;
     let (fences_confirmed, fences_missing) = fences::fenced_and_unfenced_clusters(state);
     let stopping = state.stop.set && (open_claims > 0 || !fences_missing.is_empty());

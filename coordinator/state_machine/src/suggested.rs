@@ -1,55 +1,21 @@
-//! Decides on the actions that language models suggest. They exist from [`RuleLevel::SUGGESTIONS`]
-//! on. A suggestion is a request without an approval, and with narrower limits.
+//! The limits of the actions that language models suggest. They exist from
+//! [`RuleLevel::SUGGESTIONS`] on.
 
-use crate::entry::{Approval, Entry, new_entry};
+use crate::entry::Entry;
 use crate::level::RuleLevel;
-use crate::planted::{Fault, is_planted};
-use crate::reply::Reply;
 use crate::state::State;
-use crate::{
-    admission, authority, bounds, denials, facts, ledger, permission, preview, propose, requested,
-    suggested_amounts, suggesters, validation,
-};
+use crate::{bounds, denials, facts, ledger, preview, suggested_amounts, suggesters};
 use picket_core::access::UserKind;
-use picket_core::action::{Action, Remediation};
-use picket_core::coordination::Command;
-use picket_core::ids::{AgentKind, ClusterName, EntryId, Principal};
+use picket_core::action::Action;
+use picket_core::ids::{AgentKind, ClusterName, Principal};
 use picket_core::ledger::{EntryState, LedgerEvent};
 use picket_core::limits::{LimitRule, Violation};
-use picket_core::proposal::Work;
-use picket_core::requested::{RequestCheck, check_requested};
-use picket_core::rules::Ruled;
+use picket_core::origin::Origin;
+use picket_core::requested::check_requested;
 use picket_core::suggested::{Suggester, Suggestion, SuggestionRequest};
 
 /// Suggestions may fill one part in this many of the ledger, so that they never crowd out a repair.
 const LEDGER_PARTS: usize = 16;
-
-impl State {
-    /// Returns what would become of this caller's suggestion now.
-    #[must_use]
-    pub fn check_suggestion(
-        &self,
-        who: &Principal,
-        suggestion: &SuggestionRequest,
-        ruled: Option<&Ruled>,
-    ) -> RequestCheck {
-        let command = suggestion.clone().into_command();
-        let need = permission::needed_for(self, who, &command);
-        let checked = authority::authorize(self, who, &command)
-            .and_then(|()| validation::check_command(&command, self.rule_level()))
-            .and_then(|()| match (who, need) {
-                (Principal::Agent(_), _) | (_, None) => Ok(()),
-                (_, Some(need)) => permission::check(self, who, &need),
-            });
-        match checked {
-            Ok(()) => examine(self, who, &draft(self, who, suggestion), ruled),
-            Err(violation) => RequestCheck {
-                refusals: vec![violation],
-                ..RequestCheck::default()
-            },
-        }
-    }
-}
 
 pub(crate) fn is_model(who: &Principal) -> bool {
     matches!(who, Principal::User(user) if user.kind == UserKind::Model)
@@ -64,46 +30,8 @@ pub(crate) fn may_suggest(state: &State, who: &Principal) -> bool {
     }
 }
 
-/// Returns true if a node without suggestions could not parse the command, or would ignore a part.
-pub(crate) fn is_named_by(command: &Command) -> bool {
-    match command {
-        Command::Suggest { .. }
-        | Command::ResumeSuggester { .. }
-        | Command::DeclareAbilities { .. } => true,
-        Command::SetPolicy { policy } | Command::SetPolicyWithSelectors { policy } => {
-            policy.allow_suggestions
-        }
-        _ => false,
-    }
-}
-
-pub(crate) fn suggest(
-    state: &mut State,
-    who: &Principal,
-    suggestion: &SuggestionRequest,
-    ruled: Option<&Ruled>,
-) -> Reply {
-    let mut entry = draft(state, who, suggestion);
-    let check = examine(state, who, &entry, ruled);
-    if !check.refusals.is_empty() {
-        return Reply::Refused {
-            violations: check.refusals,
-        };
-    }
-    entry.view.id = state.next_entry_id();
-    entry.view.asked = ruled.map(|ruled| Box::new(ruled.question.clone()));
-    suggesters::count_suggestion(state, &entry);
-    if is_planted(Fault::SuggestionApproves) {
-        entry.view.approved_by = Some(who.to_string());
-        entry.approval = Some(Approval {
-            digest: entry.view.digest.clone(),
-            stop_epoch: state.stop.epoch,
-        });
-    }
-    propose::admit(state, entry, check.waits_for)
-}
-
-fn draft(state: &State, who: &Principal, suggestion: &SuggestionRequest) -> Entry {
+/// Returns the model's part in the entry.
+pub(crate) fn attribute(who: &Principal, suggestion: &SuggestionRequest) -> Suggestion {
     let token = match who {
         Principal::User(user) => user.owner_and_token(),
         _ => None,
@@ -117,33 +45,21 @@ fn draft(state: &State, who: &Principal, suggestion: &SuggestionRequest) -> Entr
         owner: owner.to_ascii_lowercase(),
         name: name.to_owned(),
     };
-    let mut proposal = suggestion.to_proposal(state.now());
-    proposal.model = Some(format!("{:.200}", by.to_string()));
-    let action = proposal.action.clone();
-    let mut entry = new_entry(EntryId::default(), Work::Do { action }, proposal);
     let reason = suggestion.request.why.clone();
-    entry.view.suggestion = Some(Box::new(Suggestion { by, reason }));
-    entry.view.severity = admission::current_severity(state, &entry);
-    entry.view.cost_pods = admission::current_pod_cost(state, &entry);
-    entry
+    Suggestion { by, reason }
 }
 
-fn examine(state: &State, who: &Principal, entry: &Entry, ruled: Option<&Ruled>) -> RequestCheck {
-    let mut check = requested::examine(state, who, entry, ruled);
+/// Adds what refuses only a new suggestion.
+pub(crate) fn examine(state: &State, entry: &Entry, refusals: &mut Vec<Violation>) {
     // The other reasons would only mislead.
     if !state.settings.allow_suggestions {
-        check.refusals = violation(state, entry).into_iter().collect();
-        return check;
+        *refusals = violation(state, entry).into_iter().collect();
+        return;
     }
     let action = entry.view.work.action();
-    check.refusals.extend(open_violation(state, action));
-    check
-        .refusals
-        .extend(denials::violation_for_models(state, action));
-    check
-        .refusals
-        .extend(suggesters::rate_violation(state, entry));
-    check
+    refusals.extend(open_violation(state, action));
+    refusals.extend(denials::violation_for_models(state, action));
+    refusals.extend(suggesters::rate_violation(state, entry));
 }
 
 fn open_entries(state: &State) -> impl Iterator<Item = &Entry> + Clone {
@@ -184,23 +100,12 @@ pub(crate) fn violation(state: &State, entry: &Entry) -> Option<Violation> {
         (L::NotPossible, why)
     } else if !known.is_some_and(|known| known.is_harmed) {
         (L::NotNeeded, wording.suggestion_without_harm(service))
+    } else if !Origin::Suggestion.kinds().contains(&action.kind()) {
+        (L::NotAllowed, wording.not_suggestible(action.kind()))
     } else {
-        return match action.remediation {
-            Remediation::RolloutRestart | Remediation::Rollback { .. } => {
-                check_requested(action, known)
-            }
-            // The observer must offer it, as for an agent.
-            Remediation::RevertChange { .. } => None,
-            Remediation::Scale { .. } => suggested_amounts::violation(state, action)
-                .or_else(|| check_requested(action, known)),
-            Remediation::SetMemoryLimit { .. } | Remediation::SetRequests { .. } => {
-                suggested_amounts::violation(state, action)
-            }
-            _ => {
-                let why = wording.not_suggestible(action.kind());
-                Some(Violation::new(L::NotAllowed, None, why))
-            }
-        };
+        let is_requestable = Origin::Request.kinds().contains(&action.kind());
+        return suggested_amounts::violation(state, action)
+            .or_else(|| check_requested(action, known).filter(|_| is_requestable));
     };
     Some(Violation::new(rule, None, why))
 }

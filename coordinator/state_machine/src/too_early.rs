@@ -2,11 +2,27 @@
 //! receives them until it has raised its level, for example after restoring an old backup.
 
 use crate::level::RuleLevel;
-use crate::{offer, suggested};
 use picket_core::access::AccessChange;
 use picket_core::action::RemediationKind;
+use picket_core::any_proposal;
 use picket_core::coordination::Command;
-use picket_core::limits::{Message, Wording};
+use picket_core::limits::{LimitRule, Message, Violation, Wording};
+use picket_core::outcome::Report;
+use picket_core::policy::RestrictionRule;
+use picket_core::preview::PreviewUpdate;
+use picket_core::proposal::Proposal;
+
+impl RuleLevel {
+    /// Returns the refusal of a command that the leader must keep out of the log at this level,
+    /// because a node of the previous release could not parse it, or would ignore a part.
+    #[must_use]
+    pub fn refusal_before_log(self, command: &Command) -> Option<Violation> {
+        (self < Self::CHANGES && names_change(command)).then(|| {
+            let why = Wording::Current.changes_of_objects_not_in_force();
+            Violation::new(LimitRule::NotAllowed, None, why)
+        })
+    }
+}
 
 /// Returns why `level` does not accept the command yet. If several reasons apply, the order decides
 /// the answer, so it must not change.
@@ -14,6 +30,7 @@ pub(crate) fn reason(command: &Command, level: RuleLevel) -> Option<Message> {
     use RuleLevel as L;
     let say = Wording::Current;
     Some(match command {
+        _ if level < L::CHANGES && names_change(command) => say.changes_of_objects_not_in_force(),
         _ if level < L::SET_REQUESTS && names_set_requests(command) => {
             say.set_requests_not_in_force()
         }
@@ -31,10 +48,8 @@ pub(crate) fn reason(command: &Command, level: RuleLevel) -> Option<Message> {
         _ if level < L::SELECTORS && names_selectors(command) => say.selectors_not_in_force(),
         _ if level < L::STEERING && names_steering(command) => say.steering_not_in_force(),
         _ if level < L::PLAYBOOKS && names_playbook(command) => say.playbooks_not_in_force(),
-        _ if level < L::SUGGESTIONS && suggested::is_named_by(command) => {
-            say.suggestions_not_in_force()
-        }
-        _ if level < L::APPROVAL_REASONS && offer::is_named_by(command) => {
+        _ if level < L::SUGGESTIONS && names_suggestion(command) => say.suggestions_not_in_force(),
+        _ if level < L::APPROVAL_REASONS && names_approval_reasons(command) => {
             say.approval_reasons_not_in_force()
         }
         Command::Preview { .. } if level < L::PREVIEWS => say.preview_not_in_force(),
@@ -129,13 +144,60 @@ fn names_playbook(command: &Command) -> bool {
     }
 }
 
+fn names_suggestion(command: &Command) -> bool {
+    match command {
+        Command::Suggest { .. }
+        | Command::ResumeSuggester { .. }
+        | Command::DeclareAbilities { .. } => true,
+        Command::SetPolicy { policy } | Command::SetPolicyWithSelectors { policy } => {
+            policy.allow_suggestions
+        }
+        _ => false,
+    }
+}
+
+fn names_approval_reasons(command: &Command) -> bool {
+    let has_reasons = |proposal: &Proposal| !proposal.approval_reasons.is_empty();
+    match command {
+        Command::ProposeWithReasons { .. } => true,
+        Command::UploadJournal { acts, .. } => acts.iter().any(|act| has_reasons(&act.proposal)),
+        any_proposal!(proposal) => has_reasons(proposal),
+        _ => false,
+    }
+}
+
+fn names_change(command: &Command) -> bool {
+    const CHANGE: RemediationKind = RemediationKind::Change;
+    let is_named_elsewhere = match command {
+        Command::RequestAction { request, .. } => request.action.kind() == CHANGE,
+        Command::Suggest { suggestion, .. } => suggestion.request.action.kind() == CHANGE,
+        Command::SetPolicyWithSelectors { policy } => policy.names_remedy(CHANGE),
+        Command::RegisterAgent { manifest } => manifest.mitigations.contains(&CHANGE),
+        Command::Restrict { rule } => match &**rule {
+            RestrictionRule::Freeze(freeze) => freeze.except.contains(&CHANGE),
+            RestrictionRule::Cap(cap) => cap.kind == Some(CHANGE),
+        },
+        Command::Preview {
+            update: PreviewUpdate::Ready { preview },
+            ..
+        } => !preview.step_digests.is_empty(),
+        Command::Report {
+            report:
+                Report::Applied { receipt }
+                | Report::CannotTell {
+                    landed: Some(receipt),
+                    ..
+                },
+            ..
+        } => !receipt.steps.is_empty(),
+        _ => false,
+    };
+    is_named_elsewhere || names_remedy(command, CHANGE)
+}
+
 fn names_remedy(command: &Command, kind: RemediationKind) -> bool {
     match command {
-        Command::Propose { proposal }
-        | Command::ProposeForModel { proposal }
-        | Command::ProposeWithReasons { proposal }
-        | Command::ProposeMitigation { proposal }
-        | Command::ProposeRuled { proposal, .. } => proposal.action.kind() == kind,
+        any_proposal!(proposal) => proposal.action.kind() == kind,
         Command::UploadJournal { acts, .. } => acts
             .iter()
             .any(|act| act.proposal.action.kind() == kind || act.work.action().kind() == kind),

@@ -4,8 +4,10 @@ use crate::entry::{Entry, new_entry};
 use crate::level::RuleLevel;
 use crate::reply::Reply;
 use crate::state::State;
-use crate::{authority, bounds, ledger, obstacles, permitted, queue, restore_gate, undo_budget};
-use picket_core::coordination::Resolution;
+use crate::{
+    authority, bounds, ledger, obstacles, permitted, plan, queue, restore_gate, undo_budget,
+};
+use picket_core::coordination::{Resolution, StepState};
 use picket_core::ids::EntryId;
 use picket_core::ledger::{EntryState, ForbiddenTransition, LedgerEvent};
 use picket_core::limits::{LimitRule, Message, Violation};
@@ -149,10 +151,11 @@ fn create_undo_entry(state: &mut State, parent: &Entry, receipt: Receipt, child_
         child_id,
         Work::Undo {
             action: parent.view.work.action().clone(),
-            receipt,
+            receipt: plan::without_undone_steps(parent, receipt),
         },
         parent.view.proposal.clone(),
     );
+    child.view.steps = vec![StepState::NotStarted; parent.view.steps.len()];
     child.view.parent = Some(id.clone());
     child.view.severity = parent.view.severity;
     child.view.cost_pods = undo_budget::undo_pod_cost(state, parent);

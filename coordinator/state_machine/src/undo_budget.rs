@@ -6,6 +6,7 @@ use crate::level::RuleLevel;
 use crate::planted::{Fault, is_planted};
 use crate::state::State;
 use crate::{admission, budget, facts, ledger};
+use picket_core::action::Action;
 use picket_core::ledger::EntryState;
 use picket_core::limits::{LimitRule, Message, Violation};
 
@@ -52,7 +53,8 @@ pub(crate) fn undo_pod_cost(state: &State, parent: &Entry) -> u32 {
     if state.rule_level() >= RuleLevel::BUDGET_SHARES && !holds_share(parent) {
         // The undo of a rollout is another rollout. Other undos restore a number of replicas or
         // lift a quarantine.
-        return if parent.view.work.action().replaces_pods() {
+        let parts = parent.view.work.action().parts();
+        return if parts.iter().any(Action::replaces_pods) {
             admission::current_pod_cost(state, parent).max(1)
         } else {
             0
@@ -85,7 +87,8 @@ pub(crate) fn check_budget_allows_undo(state: &State, entry: &Entry) -> Result<(
         return Err(old(state.wording().facts_predate_last_action(cluster)));
     }
     let reserved = budget::total_reservations(state, cluster, Some(entry.id()));
-    let broken = budget::find_violations(state, known, entry.view.work.action(), cost, &reserved);
+    let action = budget::judged_action(state, entry);
+    let broken = budget::find_violations(state, known, &action, cost, &reserved);
     match broken.into_iter().next() {
         None => Ok(()),
         Some(violation) if state.rule_level() < RuleLevel::PLAIN_WORDING => Err(violation),

@@ -3,7 +3,9 @@
 use crate::level::RuleLevel;
 use crate::{bounds, claim, too_early};
 use picket_core::access::{AccessChange, check_name};
-use picket_core::action::{Digest, Remediation};
+use picket_core::action::{Action, Digest, Remediation};
+use picket_core::any_proposal;
+use picket_core::bounds::check_steps;
 use picket_core::coordination::Command;
 use picket_core::facts::{ClusterFacts, PODS_MAX, ServiceFacts};
 use picket_core::fleet::{FleetChange, TOKEN_TTL_MS_MAX, is_joinable_name};
@@ -23,6 +25,7 @@ use picket_core::revert::REVERT_BYTES_MAX;
 use picket_core::steering::{
     IncidentRef, NOTE_CHARS_MAX, REASON_CHARS_MAX, SettingChange, SteeringStep,
 };
+use picket_core::steps::CHANGE_BYTES_MAX;
 use picket_core::suggested::MODEL_REASON_CHARS_MAX;
 use picket_core::time::Timestamp;
 use serde::Serialize;
@@ -80,7 +83,8 @@ pub(crate) fn check_command(command: &Command, level: RuleLevel) -> Result<(), V
                 &suggestion.request.why,
                 MODEL_REASON_CHARS_MAX,
             )?;
-            check_proposal(&suggestion.to_proposal(Timestamp(0)), level)
+            check_proposal(&suggestion.to_proposal(Timestamp(0)), level)?;
+            check_change(&suggestion.request.action)
         }
         Command::ResumeSuggester { owner } => check_length("the owner", owner, TEXT_BYTES_MAX),
         Command::ControlPlaybook {
@@ -101,7 +105,8 @@ pub(crate) fn check_command(command: &Command, level: RuleLevel) -> Result<(), V
         Command::Steer { step } => check_steering_step(step),
         Command::RequestAction { request, .. } => {
             check_characters("the reason", &request.why, REASON_CHARS_MAX)?;
-            check_proposal(&request.to_proposal(Timestamp(0)), level)
+            check_proposal(&request.to_proposal(Timestamp(0)), level)?;
+            check_change(&request.action)
         }
         Command::EndRestriction { id } => check_id("the id", id),
         Command::ProposeMitigation { proposal } if proposal.cause != MITIGATION => Err(
@@ -142,11 +147,10 @@ pub(crate) fn check_command(command: &Command, level: RuleLevel) -> Result<(), V
         Command::LiftHold { service } => {
             check_length("the workload", &service.to_string(), TEXT_BYTES_MAX)
         }
-        Command::Propose { proposal }
-        | Command::ProposeForModel { proposal }
-        | Command::ProposeWithReasons { proposal }
-        | Command::ProposeMitigation { proposal }
-        | Command::ProposeRuled { proposal, .. } => check_proposal(proposal, level),
+        any_proposal!(proposal) => {
+            check_proposal(proposal, level)?;
+            check_change(&proposal.action)
+        }
         Command::PostFacts { facts } => check_facts(facts, wording),
         Command::PostChanges { gone, .. } if gone.len() > SERVICES_MAX => Err(
             bounds::capacity_violation(wording.too_many_removed_services(gone.len(), SERVICES_MAX)),
@@ -400,6 +404,9 @@ fn check_proposal(proposal: &Proposal, level: RuleLevel) -> Result<(), Violation
         }
         bytes_max += REVERT_BYTES_MAX;
     }
+    if !proposal.action.remediation.steps().is_empty() {
+        bytes_max += CHANGE_BYTES_MAX;
+    }
     if size_of_json(&proposal.action) > bytes_max {
         return Err(malformed_request(Wording::Current.action_too_long()));
     }
@@ -410,6 +417,16 @@ fn check_proposal(proposal: &Proposal, level: RuleLevel) -> Result<(), Violation
         Ok(())
     } else {
         Err(malformed_request(Wording::Current.not_finite()))
+    }
+}
+
+/// A journal skips this, because it reports what has happened.
+fn check_change(action: &Action) -> Result<(), Violation> {
+    match &action.remediation {
+        Remediation::Change { steps } => {
+            check_steps(&action.service, steps).map_err(malformed_request)
+        }
+        _ => Ok(()),
     }
 }
 

@@ -2,7 +2,7 @@
 
 use crate::data::leases::{Lease, LeaseHolder};
 use crate::state::{State, fault_hooks};
-use crate::{choices, cluster_cap, phase, restore_gate, sample, stop};
+use crate::{choices, cluster_cap, phase, plan, restore_gate, sample, stop};
 use picket_core::access::{Access, CallerKind, NameMask, Target};
 use picket_core::approval::ApprovalReason;
 use picket_core::coordination::{
@@ -26,6 +26,10 @@ const WAITERS_SHOWN_MAX: usize = 100;
 const OWN_NAMESPACE: &str = "picket";
 const HIDDEN_DIAGNOSIS: &str =
     "The diagnosis involves another team's workload. `picket incident show` has your part of it.";
+
+fn is_actuator(access: &Access) -> bool {
+    access.kind == CallerKind::Component && matches!(access.who.parse(), Ok(Principal::Actuator(_)))
+}
 
 impl State {
     fn open_breakers(&self) -> BTreeMap<ClusterName, BreakerView> {
@@ -215,19 +219,29 @@ impl State {
     }
 
     /// Returns all entries that have not ended, and at most `settled_max` of the newest ended ones;
-    /// oldest first.
+    /// oldest first. The steps of plans are left out.
     #[must_use]
     pub fn entries(&self, settled_max: usize) -> Vec<LedgerEntry> {
+        self.entries_where(settled_max, |entry| !plan::is_hidden(entry, false))
+    }
+
+    /// Like [`Self::entries`], with both the plans and their steps.
+    #[must_use]
+    pub fn all_entries(&self, settled_max: usize) -> Vec<LedgerEntry> {
         self.entries_where(settled_max, |_| true)
     }
 
     /// Like [`Self::entries`], but only those that a caller may see.
     #[must_use]
     pub fn entries_for(&self, settled_max: usize, access: &Access) -> Vec<LedgerEntry> {
+        let is_actuator = is_actuator(access);
+        let is_shown = |entry: &LedgerEntry| !plan::is_hidden(entry, is_actuator);
         if access.sees_everything() {
-            return self.entries(settled_max);
+            return self.entries_where(settled_max, is_shown);
         }
-        let mut entries = self.entries_where(settled_max, |entry| access.sees_entry(entry));
+        let mut entries = self.entries_where(settled_max, |entry| {
+            is_shown(entry) && access.sees_entry(entry)
+        });
         for entry in &mut entries {
             access.filter_entry(entry);
         }
@@ -237,6 +251,9 @@ impl State {
 
     /// Removes from a page of changes what a caller may not see.
     pub fn filter_page(&self, access: &Access, page: &mut WatchPage) {
+        let is_actuator = is_actuator(access);
+        let changes = &mut page.changes;
+        changes.retain(|change| !plan::is_hidden(&change.entry, is_actuator));
         access.filter_page(page);
         let entries = page.changes.iter_mut().map(|change| &mut change.entry);
         self.hide_foreign_workloads(access, entries);
