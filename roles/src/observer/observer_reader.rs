@@ -148,7 +148,8 @@ impl ObserverReader {
         let namespaces = config.history.config_map_namespaces.iter().cloned();
         let history = history_file::load(&path, namespaces.collect());
         let (clock, speed) = (wiring.clock_fn(), wiring.clock.speed());
-        let watches = WatchingReader::with_history(lists, history, Some(clock), speed);
+        let watches = WatchingReader::with_history(lists, history, Some(clock), speed)
+            .with_key_from(&cluster.fence_account);
         let history = watches.history();
         let source = ClusterSource::watched(watches).map_reader(|cluster| Self {
             cluster,

@@ -1,8 +1,9 @@
 //! What recently happened in a namespace: log patterns, events and changes. The observer keeps and
 //! publishes a bounded number of them, so that the read-only tools need no access to a cluster.
 
-use crate::{Inventory, Kind};
-use picket_core::change::ObjectChange;
+use crate::suspects::Restore;
+use crate::{Inventory, Kind, Serving};
+use picket_core::change::{NoRestore, ObjectChange};
 use picket_core::ids::{ClusterName, ServiceId};
 use picket_core::shorten::shorten_middle;
 use picket_core::signal::sanitize_subject_token;
@@ -121,6 +122,14 @@ pub trait ActivitySource: Send + Sync {
     fn changes_since(&self, namespace: &str, since: Timestamp) -> Vec<ObjectChange>;
     /// Returns the names of the ConfigMaps that a workload's pod template reads.
     fn config_maps_of(&self, workload: &ServiceId) -> BTreeSet<String>;
+    /// Calls [`Inventory::note_serving`], and returns [`crate::suspects::find_restores`].
+    fn follow_good_states(
+        &self,
+        _workloads: &[(&ServiceId, Serving)],
+        _now: Timestamp,
+    ) -> Vec<Result<Restore, NoRestore>> {
+        Vec::new()
+    }
 }
 
 impl Inventory {

@@ -33,7 +33,7 @@ mod view;
 mod wiring;
 mod workload;
 
-pub use history::{History, template_changes};
+pub use history::{History, Serving, template_changes};
 pub use inventory::{Inventory, NamespacedName, Objects, key_of};
 pub use kind::Kind;
 pub use listing::{ListedProblem, ProblemTracker};

@@ -2,15 +2,17 @@
 //! coordinator.
 
 use super::{Observer, to_json_bytes};
-use picket_core::action::{Remediation, RemediationKind};
+use crate::grading::PodChange;
 use picket_core::anomaly::Symptom;
 use picket_core::coordination::{Answer, Command, LedgerEntry};
+use picket_core::effects::Replicas;
 use picket_core::facts::{ClusterFacts, ServiceFacts};
 use picket_core::ids::{EntryId, ServiceId};
 use picket_core::ledger::EntryState;
-use picket_core::outcome::Report;
+use picket_core::outcome::{Receipt, Report};
 use picket_core::pods::WorkloadPods;
 use picket_core::ports::{Bus, ClusterReader, Coordinator, PortError, PortResult};
+use picket_core::steps::WORKLOAD_KINDS;
 use picket_core::time::Timestamp;
 use picket_core::topics::{self, PublishedFacts};
 use std::collections::{BTreeMap, BTreeSet};
@@ -87,14 +89,11 @@ impl<B: Bus, C: Coordinator, R: ClusterReader> Observer<B, C, R> {
         );
         let mut readings = BTreeMap::new();
         let mut services = BTreeMap::new();
-        let mut shared_reverts = self.failures.reverts_by_other_user();
         for (id, mut facts, mut sizes) in read {
             sizes.api_evidence = self.problems.evidence_of(&id);
             sizes.api = self.problems.facts_of(&id);
             self.problems.add_severity(&id, &mut sizes);
             sizes.failure = self.failures.of(&id).cloned().map(Box::new);
-            facts.reverts = self.failures.reverts_of(&id);
-            facts.shared_reverts = shared_reverts.remove(&id).unwrap_or_default();
             if sizes.pods.is_some_and(is_rollout_complete) {
                 facts.rolled_out = rolling_out.get(&id).cloned();
             }
@@ -104,6 +103,7 @@ impl<B: Bus, C: Coordinator, R: ClusterReader> Observer<B, C, R> {
             services.insert(id.clone(), self.add_graph_and_telemetry(&id, facts));
             readings.insert(id, sizes);
         }
+        self.attest_restores(&mut services, &mut readings, now);
         self.attest_data(&mut services, &readings);
         self.attest_triggers(&mut services, &readings, now);
         self.attest_harm(&mut services, &readings, now);
@@ -155,30 +155,30 @@ impl<B: Bus, C: Coordinator, R: ClusterReader> Observer<B, C, R> {
         topic.put(&self.bus, &published).await
     }
 
-    /// Returns the actions that hold a share of the budget and whose change has reached their
-    /// workload. Call this before reading the cluster: until the change arrives, the previous
-    /// rollout looks complete.
+    /// Returns the workloads that an awaited write has reached, each with its action. Call this before
+    /// reading the cluster: until the change arrives, the previous rollout looks complete.
     async fn actions_rolling_out(&self, open: &[LedgerEntry]) -> BTreeMap<ServiceId, EntryId> {
-        let mut actions = BTreeMap::new();
-        for entry in open
-            .iter()
-            .filter(|e| e.state == EntryState::Observing && e.cost_pods > 0)
-        {
+        let (mut actions, cluster) = (BTreeMap::new(), &self.settings.cluster);
+        for entry in open {
             let action = entry.work.action();
-            let Some(Report::Applied { receipt }) = &entry.report else {
+            if action.service.cluster != *cluster {
                 continue;
-            };
-            // Only a Deployment shows whether a commit has been synced.
-            let is_traceable = receipt
-                .object
-                .to_cluster_object()
-                .is_none_or(|at| at.kind == "Deployment");
-            if action.service.cluster == self.settings.cluster
-                && (action.replaces_pods() || action.kind() == RemediationKind::Scale)
-                && is_traceable
-                && self.reader.shows(receipt).await.unwrap_or(false)
-            {
-                actions.insert(action.service.clone(), entry.id.clone());
+            }
+            for receipt in awaited_writes(entry) {
+                let committed = receipt.object.to_cluster_object();
+                let at = committed.as_ref().unwrap_or(&receipt.object);
+                let workload = if action.remediation.steps().is_empty() {
+                    action.service.clone()
+                } else if WORKLOAD_KINDS.contains(&at.kind.as_str()) {
+                    ServiceId::of_workload(cluster.clone(), &at.namespace, &at.kind, &at.name)
+                } else {
+                    continue;
+                };
+                // Only a Deployment shows whether a commit has been synced.
+                let is_traceable = committed.is_none() || at.kind == "Deployment";
+                if is_traceable && self.reader.shows(receipt).await.unwrap_or(false) {
+                    actions.insert(workload, entry.id.clone());
+                }
             }
         }
         actions
@@ -322,18 +322,40 @@ fn services_that_fit(services: &BTreeMap<ServiceId, ServiceFacts>) -> usize {
     fitting.count().max(1)
 }
 
+/// Returns the writes for whose rollouts the coordinator waits: to return a share of the budget, or
+/// to take the next step of a plan.
+fn awaited_writes(entry: &LedgerEntry) -> &[Receipt] {
+    let changes_pods = || PodChange::of(entry.work.action()).is_direct();
+    match (entry.state, &entry.report) {
+        (EntryState::Claimed | EntryState::Observing, _) if !entry.steps.is_empty() => {
+            entry.step_receipts()
+        }
+        (EntryState::Observing, Some(Report::Applied { receipt }))
+            if entry.cost_pods > 0 && changes_pods() =>
+        {
+            match &receipt.steps[..] {
+                [] => std::slice::from_ref(receipt),
+                steps => steps,
+            }
+        }
+        _ => &[],
+    }
+}
+
 /// Returns the number of pods that may be not ready because of the action: those that it takes down
 /// and those that it adds.
 fn expected_unready_pods(entry: &LedgerEntry) -> (EntryId, u32) {
-    let added = match entry.work.action().remediation {
-        Remediation::Scale { replicas, from } => replicas.abs_diff(from),
+    let parts = entry.work.action().parts().into_iter();
+    let added = parts.map(|part| match part.effects().replicas {
+        Replicas::Exactly { from, to } => to.abs_diff(from),
         _ => 0,
-    };
+    });
+    let added = added.max().unwrap_or(0);
     (entry.id.clone(), entry.cost_pods.max(added))
 }
 
 /// Returns true if the workload has exactly the desired pods, all of them new and ready.
-const fn is_rollout_complete(pods: WorkloadPods) -> bool {
+pub(super) const fn is_rollout_complete(pods: WorkloadPods) -> bool {
     !pods.is_rolling_out
         && pods.old.total == 0
         && pods.current.total == pods.desired

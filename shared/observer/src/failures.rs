@@ -1,10 +1,10 @@
-//! Finds the changes that may explain each current failure, and keeps the reverts that are on
-//! offer.
+//! Finds the changes that may explain each current failure, and keeps the reverts and the steps of
+//! restores that are on offer.
 
-use picket_core::action::Digest;
+use picket_core::action::{Action, Digest};
 use picket_core::anomaly::{Anomaly, Symptom};
 use picket_core::blind_spot::BlindSpot;
-use picket_core::change::WayBack;
+use picket_core::change::{ChangedObject, WayBack};
 use picket_core::cluster_problem::is_about_unreached_pods;
 use picket_core::cluster_problem::{ClusterProblem, FailureSigns, Impact, SuspectedFailure};
 use picket_core::facts::ServiceFacts;
@@ -13,8 +13,10 @@ use picket_core::ids::ServiceId;
 use picket_core::outcome::Outcome;
 use picket_core::ports::ClusterReader;
 use picket_core::revert::{OFFERS_MAX, Revert};
+use picket_core::steps::{ATTESTED_MAX, ObjectStep};
 use picket_core::time::Timestamp;
 use picket_detection::edges::CallEdgeFinder;
+use picket_inventory::suspects::Restore;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The maximum number of workloads in one search. Failures that telemetry shows come first, then
@@ -46,16 +48,20 @@ pub(super) struct SuspectedFailures {
     stand_ins: BTreeMap<ServiceId, ServiceId>,
     /// The callees of each failing workload. The graph forgets calls that no longer arrive.
     callees: BTreeMap<ServiceId, BTreeSet<ServiceId>>,
-    /// By the target of the revert.
-    offers: BTreeMap<ServiceId, BTreeMap<Digest, Offer>>,
+    offers: Offers,
     /// Whether the last search reached [`FAILURES_MAX`].
     is_full: bool,
 }
 
+/// By the workload that they are for.
+type Offers = BTreeMap<ServiceId, BTreeMap<Digest, Offer>>;
+
+/// A revert, or one step of a restore.
 #[derive(Debug, Default)]
 struct Offer {
+    is_step: bool,
     at: Timestamp,
-    /// Whose failures the revert should end.
+    /// Whose failures it should end.
     failing: BTreeSet<ServiceId>,
     also_changes: Vec<ServiceId>,
 }
@@ -81,11 +87,19 @@ impl SuspectedFailures {
         self.found.get(workload).or_else(of_object)
     }
 
-    /// Returns the digests of the newest offers for a workload.
     pub fn reverts_of(&self, workload: &ServiceId) -> BTreeSet<Digest> {
+        self.newest_offers(workload, false, OFFERS_MAX)
+    }
+
+    pub fn restores_of(&self, workload: &ServiceId) -> BTreeSet<Digest> {
+        self.newest_offers(workload, true, ATTESTED_MAX)
+    }
+
+    fn newest_offers(&self, workload: &ServiceId, is_step: bool, max: usize) -> BTreeSet<Digest> {
         let mut offers: Vec<_> = self.offers.get(workload).into_iter().flatten().collect();
+        offers.retain(|(_, offer)| offer.is_step == is_step);
         offers.sort_by_key(|(_, offer)| std::cmp::Reverse(offer.at));
-        let newest = offers.into_iter().take(OFFERS_MAX);
+        let newest = offers.into_iter().take(max);
         newest.map(|(digest, _)| digest.clone()).collect()
     }
 
@@ -103,23 +117,46 @@ impl SuspectedFailures {
         found
     }
 
-    /// Returns the target of a revert and those whose failures it should end.
-    pub fn explained_by(&self, target: &ServiceId, revert: &Digest) -> BTreeSet<ServiceId> {
-        let offer = self.offers.get(target).and_then(|all| all.get(revert));
-        let failing = offer.into_iter().flat_map(|offer| &offer.failing);
-        failing.chain([target]).cloned().collect()
+    /// Offers a workload's whole difference from its last good state, for a person who asks.
+    pub fn offer_restore(&mut self, workload: &ServiceId, restore: &Restore, now: Timestamp) {
+        for step in &restore.steps {
+            offer_step(&mut self.offers, workload, step, &restore.also_changes, now);
+        }
     }
 
-    /// Returns the grade of a revert whose change was made again. The failures that follow are no
-    /// harm of the revert, and nothing is left to undo.
-    pub fn grade_if_repeated(&self, revert: &Revert) -> Option<Outcome> {
-        let suspects = self.found.values().flat_map(|failure| &failure.suspects);
-        let mut same = suspects.filter(|one| {
-            one.change.object == revert.object
-                && (revert.fields.iter()).all(|field| one.change.fields.contains(field))
-        });
-        let actor = same.find_map(|one| one.repeated_by.as_ref())?;
-        let (kind, name) = (&revert.object.kind, &revert.object.name);
+    /// Returns the workloads of a revert or a restore, and those whose failures it should end.
+    pub fn explained_by(&self, action: &Action) -> BTreeSet<ServiceId> {
+        let steps = action.remediation.steps().iter().map(ObjectStep::digest);
+        let revert = action.remediation.revert().map(Revert::digest);
+        let digests: Vec<_> = steps.chain(revert).collect();
+        let mut found = action.workloads();
+        for (workload, offers) in &self.offers {
+            // A revert restarts only its target, so it ends no failure of the other users.
+            let counts = |offer: &&Offer| offer.is_step || *workload == action.service;
+            for offer in digests
+                .iter()
+                .filter_map(|it| offers.get(it))
+                .filter(counts)
+            {
+                found.extend(offer.failing.iter().cloned());
+            }
+        }
+        found
+    }
+
+    /// Returns the grade of a revert or a restore if the change of one of its objects was made again.
+    /// The failures that follow are no harm of the action, and nothing is left to undo.
+    pub fn grade_if_repeated(&self, objects: &[ChangedObject]) -> Option<Outcome> {
+        let mut suspects = self.found.values().flat_map(|failure| &failure.suspects);
+        let (actor, ChangedObject { kind, name, .. }) = suspects.find_map(|suspect| {
+            let changed = &suspect.change.object;
+            // An object that is made again has another UID.
+            let object = objects.iter().find(|own| {
+                (&own.kind, &own.namespace, &own.name)
+                    == (&changed.kind, &changed.namespace, &changed.name)
+            })?;
+            Some((suspect.repeated_by.as_ref()?, object))
+        })?;
         Some(Outcome::NoEffect {
             why: format!("the repair did not last: {actor} changed {kind} {name} again"),
         })
@@ -185,6 +222,11 @@ impl SuspectedFailures {
     fn update_offers(&mut self, now: Timestamp) {
         for (workload, failure) in &self.found {
             for suspect in &failure.suspects {
+                for step in suspect.restore_steps() {
+                    let (target, users) = (&suspect.workload, &suspect.also_changes);
+                    let offer = offer_step(&mut self.offers, target, step, users, now);
+                    offer.failing.insert(workload.clone());
+                }
                 let WayBack::Revert(revert) = &suspect.way_back else {
                     continue;
                 };
@@ -205,6 +247,23 @@ impl SuspectedFailures {
             !offers.is_empty()
         });
     }
+}
+
+fn offer_step<'a>(
+    offers: &'a mut Offers,
+    workload: &ServiceId,
+    step: &ObjectStep,
+    users: &[ServiceId],
+    now: Timestamp,
+) -> &'a mut Offer {
+    let own = offers.entry(workload.clone()).or_default();
+    let offer = own.entry(step.digest()).or_default();
+    offer.is_step = true;
+    offer.at = now;
+    if !step.is_of(workload) {
+        offer.also_changes = users.to_vec();
+    }
+    offer
 }
 
 /// What shows that one workload fails.

@@ -28,6 +28,7 @@ mod paging;
 mod problems;
 mod published;
 mod rest;
+mod restores;
 mod revision_health;
 #[cfg(test)]
 mod samples;
@@ -126,6 +127,8 @@ pub struct Observer<B, C, R> {
     unclear: unclear::UnclearActions,
     /// The pods of each action's target when the action was permitted.
     pods_at_permit: BTreeMap<EntryId, (Timestamp, WorkloadPods)>,
+    /// The watches of running plans, which must know the state before their first step.
+    prepared_watches: BTreeMap<EntryId, WatchedAction>,
     /// The pods before the last read of the cluster, until the ledger has been read too. That read
     /// may already show the effect of a permit that the observer has not seen yet.
     earlier_pods: BTreeMap<ServiceId, (Timestamp, WorkloadPods)>,
@@ -209,6 +212,7 @@ impl<B: Bus, C: Coordinator, R: ClusterReader> Observer<B, C, R> {
             settled: BTreeSet::new(),
             unclear: unclear::UnclearActions::default(),
             pods_at_permit: BTreeMap::new(),
+            prepared_watches: BTreeMap::new(),
             earlier_pods: BTreeMap::new(),
             pods_read_at: Timestamp::default(),
             pending_watches: Vec::new(),

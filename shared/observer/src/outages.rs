@@ -23,7 +23,7 @@ fn reachable(
 
 impl<B: Bus, C: Coordinator, R: ClusterReader> Observer<B, C, R> {
     /// Follows both the calls and the hints, because a workload that is down makes no calls.
-    fn callees_of(&self, caller: &ServiceId) -> Vec<ServiceId> {
+    pub(super) fn callees_of(&self, caller: &ServiceId) -> Vec<ServiceId> {
         let mut all = self.graph.callees(caller);
         all.extend(self.hinted_callees(caller).into_iter().flatten().cloned());
         all
@@ -65,7 +65,8 @@ impl<B: Bus, C: Coordinator, R: ClusterReader> Observer<B, C, R> {
         }
         let down = |of: &ServiceId| {
             let (at, pods) = self.pods_of(of)?;
-            (of != target && !serves_steadily(&pods, at)).then_some(pods)
+            let is_repaired = of == target || watch.other_workloads.contains(of);
+            (!is_repaired && !serves_steadily(&pods, at)).then_some(pods)
         };
         Outages {
             // A dependency that is scaled to zero answers nobody either.

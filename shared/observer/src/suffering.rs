@@ -240,15 +240,12 @@ pub(super) fn changes_by_others<'a>(
     let written_at = watch.applied_at.plus_ms(OWN_WRITE_MS);
     let is_of_target = |one: &ObjectChange| {
         (one.object.namespace == target.namespace && one.object.name == target.workload_name())
-            || watch
-                .revert
-                .as_ref()
-                .is_some_and(|revert| revert.object == one.object)
+            || watch.put_back.contains(&one.object)
     };
     let own = changes.iter().rfind(|one| {
         is_of_target(one) && (one.at <= written_at || one.manager.as_deref() == Some("picket"))
     });
-    let is_restart = watch.kind == RemediationKind::RolloutRestart && watch.revert.is_none();
+    let is_restart = watch.kind == RemediationKind::RolloutRestart && watch.put_back.is_empty();
     let since = if is_restart {
         onset.min(written_at)
     } else {

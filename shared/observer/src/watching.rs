@@ -1,25 +1,21 @@
 //! Watches the actions in the ledger and sends their grades.
 
 mod other_causes;
+mod start;
 
 use super::foreign_changes::PROPOSALS_MAX;
 use super::{Observer, latency_and_error_ratio};
-use crate::grading::{
-    ApiHealth, HealthSample, Outages, ServiceHealth, WatchedAction, left_to_a_person,
-};
+use crate::grading::{ApiHealth, HealthSample, ServiceHealth, WatchedAction, left_to_a_person};
 use picket_core::action::RemediationKind;
-use picket_core::anomaly::{Anomaly, Symptom};
+use picket_core::anomaly::Anomaly;
 use picket_core::coordination::{Command, LedgerEntry};
 use picket_core::graph::ServiceGraph;
-use picket_core::harm::WORK_UNDONE;
 use picket_core::ids::ServiceId;
 use picket_core::ledger::EntryState;
-use picket_core::outcome::{GIT_KIND_PREFIX, Outcome, Receipt, Report};
+use picket_core::outcome::{Outcome, Report};
 use picket_core::owner::is_delivery_controller;
 use picket_core::pods::{PodGroup, WorkloadPods};
 use picket_core::ports::{Bus, ClusterReader, Coordinator, PortResult};
-use picket_core::proposal::Work;
-use picket_core::severity::has_impact;
 use picket_core::time::Timestamp;
 use picket_detection::Detector;
 use std::collections::BTreeSet;
@@ -28,8 +24,6 @@ use std::collections::BTreeSet;
 const ANOMALY_ENDS_AFTER_MS: i64 = 10_000;
 /// The maximum number of callers that are watched together with an action's target.
 pub(super) const CALLERS_MAX: usize = 8;
-/// The maximum number of unrelated services that the target is compared with.
-const PEERS_MAX: usize = 12;
 
 impl<B: Bus, C: Coordinator, R: ClusterReader> Observer<B, C, R> {
     pub(super) async fn has_change_reached_cluster(&self, entry: &LedgerEntry) -> PortResult<bool> {
@@ -101,7 +95,20 @@ impl<B: Bus, C: Coordinator, R: ClusterReader> Observer<B, C, R> {
         Some((self.pods_read_at, pods))
     }
 
-    /// Returns what the cluster's API shows about the workloads that a revert is for. The state
+    /// Returns the pods as they were before a permit that has just been read.
+    fn pods_before_permit(&self, service: &ServiceId) -> Option<(Timestamp, WorkloadPods)> {
+        let earlier = self.earlier_pods.get(service).copied();
+        earlier.or_else(|| self.pods_of(service))
+    }
+
+    /// Returns the workloads of the watched actions.
+    fn acted_on(&self) -> BTreeSet<ServiceId> {
+        let watches = self.watches.values();
+        let all = watches.flat_map(|(target, watch)| watch.other_workloads.iter().chain([target]));
+        all.cloned().collect()
+    }
+
+    /// Returns what the cluster's API shows about the workloads of a revert or a restore. The state
     /// before it includes problems that have just ended, because the write precedes the watch.
     fn api_health(&self, of: Option<&BTreeSet<ServiceId>>, is_before: bool) -> ApiHealth {
         let (Some(of), Some(problems)) = (of, &self.listed_problems) else {
@@ -113,33 +120,9 @@ impl<B: Bus, C: Coordinator, R: ClusterReader> Observer<B, C, R> {
         worst.map_or(ApiHealth::Well, ApiHealth::Problem)
     }
 
-    /// A person's request names no symptoms, so those that the observer has seen count.
-    fn symptoms_to_end(&self, entry: &LedgerEntry, health: &ServiceHealth) -> Vec<Symptom> {
-        if !entry.proposal.is_requested() || entry.parent.is_some() {
-            // A catalogued remedy answers the workload's own measurements. Alerts, budgets and
-            // the state of nodes lag behind those, or have other causes.
-            let is_own = |symptom: &Symptom| *symptom <= Symptom::MetricUnusual;
-            let symptoms = entry.proposal.symptoms.iter().copied();
-            return symptoms
-                .filter(|symptom| !entry.proposal.cause.is_built_in() || is_own(symptom))
-                .collect();
-        }
-        let problems = self.listed_problems.iter().flatten();
-        problems
-            .filter(|one| one.workload == entry.work.action().service)
-            .filter_map(|one| one.symptom)
-            .chain(health.active.iter().copied())
-            .filter(|one| has_impact(*one) || WORK_UNDONE.contains(one))
-            .collect()
-    }
-
     /// Records the current health of each watched target, its callers and its peers.
     pub(super) fn record_samples(&mut self, at: Timestamp) {
-        let acted_on: BTreeSet<_> = self
-            .watches
-            .values()
-            .map(|(service, _)| service.clone())
-            .collect();
+        let acted_on = self.acted_on();
         let mut watches = std::mem::take(&mut self.watches);
         for (service, watch) in watches.values_mut() {
             self.find_other_change(service, watch);
@@ -157,7 +140,7 @@ impl<B: Bus, C: Coordinator, R: ClusterReader> Observer<B, C, R> {
                         let is_seen = all.has_target
                             && health(service).is_reporting()
                             && !watch.before.target.leaves_work_undone();
-                        return watch.revert.is_some()
+                        return !watch.put_back.is_empty()
                             || !(may_leave && self.has_other_fault(caller, service, is_seen));
                     }
                     let own = self.active.iter().filter(|a| &a.service == *caller);
@@ -177,11 +160,13 @@ impl<B: Bus, C: Coordinator, R: ClusterReader> Observer<B, C, R> {
                 .collect();
             let measured = self.detector.readings(service, at);
             let outages = self.outages_around(service, watch);
+            let workloads = watch.other_workloads.iter().chain([&*service]);
+            let pods = sum_of_pods(workloads.filter_map(|of| self.pods_of(of)));
             watch.after.push(HealthSample {
                 target: health(service),
                 callers,
                 peers,
-                pods: self.pods_of(service),
+                pods,
                 request_rate: measured.request_rate,
                 is_blind: !measured.is_measured(),
                 has_lost_metrics: self.detector.has_lost_metrics_of(service),
@@ -206,7 +191,7 @@ impl<B: Bus, C: Coordinator, R: ClusterReader> Observer<B, C, R> {
         self.revision = page.revision;
         self.has_read_ledger = true;
         for entry in entries {
-            self.apply_entry(entry);
+            self.apply_entry(entry, now);
         }
         self.earlier_pods.clear();
         self.follow_watched_triggers(now);
@@ -236,8 +221,9 @@ impl<B: Bus, C: Coordinator, R: ClusterReader> Observer<B, C, R> {
             let grade = if is_settled {
                 watch.detect_late_harm(window_ms)
             } else {
-                let revert = watch.revert.as_ref().filter(|_| !watch.undo);
-                let repeated = revert.and_then(|one| self.failures.grade_if_repeated(one));
+                let may_repeat = !watch.undo && !watch.put_back.is_empty();
+                let repeated = may_repeat.then(|| self.failures.grade_if_repeated(&watch.put_back));
+                let repeated = repeated.flatten();
                 repeated.or_else(|| watch.grade(seen, window_ms))
             };
             if let Some(grade) = grade {
@@ -283,7 +269,7 @@ impl<B: Bus, C: Coordinator, R: ClusterReader> Observer<B, C, R> {
         Ok(())
     }
 
-    fn apply_entry(&mut self, entry: LedgerEntry) {
+    fn apply_entry(&mut self, entry: LedgerEntry, now: Timestamp) {
         if entry.work.action().service.cluster != self.settings.cluster {
             return;
         }
@@ -301,101 +287,28 @@ impl<B: Bus, C: Coordinator, R: ClusterReader> Observer<B, C, R> {
                 self.pending_watches.push(entry)
             }
             EntryState::Permitted => {
-                let service = &entry.work.action().service;
-                let earlier = self.earlier_pods.get(service).copied();
-                let pods = earlier.or_else(|| self.pods_of(service));
+                let workloads = entry.work.action().workloads();
+                let pods = sum_of_pods(
+                    workloads
+                        .iter()
+                        .filter_map(|of| self.pods_before_permit(of)),
+                );
                 self.pods_at_permit
-                    .extend(pods.map(|pods| (entry.id, pods)));
+                    .extend(pods.map(|pods| (entry.id.clone(), pods)));
+                // Its first steps may end the fault long before the last one is written.
+                if !entry.steps.is_empty() {
+                    let watch = self.prepare_watch(&entry, now);
+                    self.prepared_watches.insert(entry.id, watch);
+                }
             }
             EntryState::Claimed => {}
             _ => {
                 self.pods_at_permit.remove(&entry.id);
+                self.prepared_watches.remove(&entry.id);
                 if !(is_settled && self.settled.contains(&entry.id)) {
                     self.watches.remove(&entry.id);
                 }
             }
-        }
-    }
-
-    pub(super) fn start_watching_action(&mut self, entry: &LedgerEntry, now: Timestamp) {
-        let service = &entry.work.action().service;
-        if !self.watches.contains_key(&entry.id) {
-            // Harm that appears from now on may come from this action, so stop watching the
-            // service's earlier actions that already have a grade.
-            let settled = &self.settled;
-            self.watches
-                .retain(|id, (of, _)| !(settled.contains(id) && of == service));
-            let at = self.detector.metrics_complete_until(now);
-            let health =
-                |of: &ServiceId| current_service_health(&self.detector, &self.active, of, at);
-            let acted_on: BTreeSet<_> = self
-                .watches
-                .values()
-                .map(|(service, _)| service.clone())
-                .collect();
-            let measured = self.detector.readings(service, at);
-            let revert = entry.work.action().remediation.revert();
-            let revert_for = revert.map(|one| self.failures.explained_by(service, &one.digest()));
-            // The graph may lack a caller whose calls have never arrived.
-            let failing = revert_for.iter().flatten().filter(|of| *of != service);
-            let mut before = HealthSample {
-                target: health(service),
-                callers: watched_callers(&self.graph, service)
-                    .into_iter()
-                    .chain(failing.take(CALLERS_MAX).cloned())
-                    .map(|of| (of.clone(), health(&of)))
-                    .collect(),
-                peers: unrelated_services(&self.graph, service, &acted_on)
-                    .into_iter()
-                    .map(|of| (of.clone(), health(&of)))
-                    .collect(),
-                pods: self.pods_at_permit.remove(&entry.id),
-                request_rate: measured.request_rate,
-                is_blind: !measured.is_measured(),
-                has_lost_metrics: self.detector.has_lost_metrics_of(service),
-                quiet_needed_ms: self.published.quiet_needed_ms(service),
-                usual_start_ms: self.detector.usual_start_ms(service),
-                is_amid_shared_fault: (self.problems)
-                    .is_amid_shared_fault(service, &self.detector.nodes_of(service)),
-                api: self.api_health(revert_for.as_ref(), true),
-                outages: Outages::default(),
-            };
-            // The write precedes the watch, and may already have taken pods away.
-            let is_older = |anomaly: &Anomaly| {
-                (anomaly.symptom, &anomaly.service) == (Symptom::ReplicasUnavailable, service)
-                    && before.pods.is_none_or(|(at, _)| anomaly.onset <= at)
-            };
-            if before.has_sound_pods() && !self.active.iter().any(is_older) {
-                let active = &mut before.target.active;
-                active.retain(|symptom| *symptom != Symptom::ReplicasUnavailable);
-            }
-            let kind = match revert {
-                Some(revert) if revert.needs_restart => RemediationKind::RolloutRestart,
-                Some(revert) if revert.is_of_autoscaler() => RemediationKind::SetReplicaBounds,
-                _ => entry.work.action().kind(),
-            };
-            let mut watch = WatchedAction {
-                kind,
-                revert_for,
-                revert: revert.cloned(),
-                written: direct_write(entry),
-                request_url: entry.merged_request().map(|one| one.url.clone()),
-                undo: matches!(entry.work, Work::Undo { .. }),
-                is_requested: entry.proposal.is_requested(),
-                symptoms: self.symptoms_to_end(entry, &before.target),
-                sufferers: None,
-                trigger: None,
-                applied_at: now,
-                before,
-                after: Vec::new(),
-            };
-            if watch.is_repair() {
-                self.find_sufferers(service, &mut watch);
-            }
-            watch.before.outages = self.outages_around(service, &watch);
-            watch.trigger = self.trigger_to_end(entry, &watch);
-            self.watches
-                .insert(entry.id.clone(), (service.clone(), watch));
         }
     }
 
@@ -434,21 +347,21 @@ impl<B: Bus, C: Coordinator, R: ClusterReader> Observer<B, C, R> {
     }
 }
 
-/// Returns the fields of a direct write as the receipt of a commit, which the reader compares with
-/// the cluster.
-fn direct_write(entry: &LedgerEntry) -> Option<Receipt> {
-    let (Some(Report::Applied { receipt }), Work::Do { action }) = (&entry.report, &entry.work)
-    else {
-        return None;
-    };
-    let is_of_workload =
-        action.remediation.revert().is_none() && action.kind() != RemediationKind::RolloutRestart;
-    let mut written = receipt.clone();
-    written
-        .after
-        .retain(|pointer, _| !pointer.starts_with("/metadata/"));
-    written.object.kind.insert_str(0, GIT_KIND_PREFIX);
-    (is_of_workload && receipt.object.to_cluster_object().is_none()).then_some(written)
+/// Returns the pods of several workloads as those of one, with the time of the oldest reading.
+fn sum_of_pods(
+    all: impl Iterator<Item = (Timestamp, WorkloadPods)>,
+) -> Option<(Timestamp, WorkloadPods)> {
+    all.reduce(|(at, sum), (read_at, pods)| {
+        let sum = WorkloadPods {
+            desired: sum.desired + pods.desired,
+            is_rolling_out: sum.is_rolling_out || pods.is_rolling_out,
+            current: sum.current.merge(pods.current),
+            old: sum.old.merge(pods.old),
+            startup_ms: sum.startup_ms.max(pods.startup_ms),
+            newest_at: sum.newest_at.max(pods.newest_at),
+        };
+        (at.min(read_at), sum)
+    })
 }
 
 /// Returns true if `blamed` is not empty and the action cannot have affected any service in it:
@@ -475,28 +388,6 @@ pub(super) fn watched_callers(graph: &ServiceGraph, service: &ServiceId) -> Vec<
         .into_iter()
         .filter(|caller| caller != service)
         .take(CALLERS_MAX)
-        .collect()
-}
-
-/// Returns services of the same cluster that have no direct or indirect calls to or from this one,
-/// spread evenly over their names.
-fn unrelated_services(
-    graph: &ServiceGraph,
-    service: &ServiceId,
-    acted_on: &BTreeSet<ServiceId>,
-) -> Vec<ServiceId> {
-    let (above, below) = (graph.dependants(service), graph.dependencies(service));
-    let unrelated = |of: &&ServiceId| {
-        *of != service
-            && of.cluster == service.cluster
-            && !above.contains_key(*of)
-            && !below.contains_key(*of)
-            && !acted_on.contains(*of)
-    };
-    let all: Vec<_> = graph.services().filter(unrelated).collect();
-    all.iter()
-        .step_by(all.len().div_ceil(PEERS_MAX).max(1))
-        .map(|of| (*of).clone())
         .collect()
 }
 

@@ -3,7 +3,7 @@
 use super::tracked::HASH_PREFIX;
 use picket_core::change::{FieldChange, FieldPath, FieldValue, PathStep};
 use serde_json::{Map, Value};
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// The fields that can identify the items of a list, in order of preference.
 const ITEM_KEYS: [&str; 6] = ["name", "mountPath", "host", "path", "key", "type"];
@@ -92,7 +92,60 @@ fn identities<'a>(items: &'a [Value], key: &str) -> Option<Vec<&'a str>> {
     (all.iter().collect::<BTreeSet<_>>().len() == all.len()).then_some(all)
 }
 
-pub(super) fn field_value(value: Option<&Value>) -> FieldValue {
+/// Returns the paths of the values for which hashes stand, always in the same order. A list whose
+/// items have no readable identity counts as one value.
+pub(super) fn hidden_paths(copy: &Value) -> Vec<FieldPath> {
+    let mut found = Vec::new();
+    if copy["spec"]["template"].is_object() {
+        // Picket never creates a workload, so it needs none of its metadata.
+        let mut path = FieldPath::of_keys(&["spec"]).0;
+        collect_hidden(&mut path, &copy["spec"], &mut found);
+    } else {
+        collect_hidden(&mut Vec::new(), copy, &mut found);
+    }
+    found
+}
+
+fn collect_hidden(path: &mut Vec<PathStep>, value: &Value, found: &mut Vec<FieldPath>) {
+    let inner: Option<Vec<_>> = match value {
+        Value::Object(fields) => {
+            let sorted: BTreeMap<_, _> = fields.iter().collect();
+            let step = |(key, inner): (&String, _)| (PathStep::Key(key.clone()), inner);
+            Some(sorted.into_iter().map(step).collect())
+        }
+        Value::Array(items) => named_items(items),
+        Value::String(_) => None,
+        _ => return,
+    };
+    let Some(inner) = inner else {
+        if value.to_string().contains(HASH_PREFIX) {
+            found.push(FieldPath(path.clone()));
+        }
+        return;
+    };
+    for (step, value) in inner {
+        path.push(step);
+        collect_hidden(path, value, found);
+        path.pop();
+    }
+}
+
+/// Returns each item with the step to it; `None` if they have no identity, or a hidden one.
+pub(super) fn named_items(items: &[Value]) -> Option<Vec<(PathStep, &Value)>> {
+    let (key, names) = ITEM_KEYS
+        .into_iter()
+        .find_map(|key| Some((key, identities(items, key)?)))?;
+    if names.iter().any(|name| name.contains(HASH_PREFIX)) {
+        return None;
+    }
+    let step = |name: &str| PathStep::Item {
+        key: key.to_owned(),
+        value: name.to_owned(),
+    };
+    Some(names.into_iter().map(step).zip(items).collect())
+}
+
+pub(crate) fn field_value(value: Option<&Value>) -> FieldValue {
     match value.map(Value::to_string) {
         None => FieldValue::Absent,
         Some(text) if text.contains(HASH_PREFIX) => FieldValue::Redacted(text),

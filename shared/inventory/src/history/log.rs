@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 pub(super) const CHANGES_PER_OBJECT_MAX: usize = 16;
 pub(super) const BYTES_MAX: usize = 16 << 20;
 /// A pod may read an edited ConfigMap only when it restarts days later.
-const AGE_MAX_MS: i64 = 7 * 24 * 3_600_000;
+pub(super) const AGE_MAX_MS: i64 = 7 * 24 * 3_600_000;
 
 #[derive(Debug, Default)]
 pub(super) struct ChangeLog {

@@ -3,6 +3,8 @@
 pub(crate) mod config_lines;
 mod deleted_namespaces;
 mod difference;
+mod good;
+pub(crate) mod kept;
 mod log;
 mod rollback;
 mod saved;
@@ -15,7 +17,9 @@ use crate::fields::{str_at, string_at, timestamp_at};
 use crate::gateway::Admission;
 use crate::{ClusterObjects, Kind, KindAccess, NamespacedName, Object, key_of};
 use config_lines::ConfigLines;
-pub(crate) use difference::between as differences;
+pub(crate) use difference::{between as differences, field_value};
+pub(crate) use good::Role;
+pub use good::Serving;
 use log::ChangeLog;
 use picket_core::change::{
     ChangeType, ChangedObject, FieldChange, FieldPath, FieldValue, ObjectChange, without_hashes,
@@ -25,12 +29,16 @@ pub use rollback::template_changes;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::OnceLock;
+use std::sync::{Arc, OnceLock};
 pub(crate) use tracked::HASH_PREFIX;
 use tracked::HashKey;
 use writer::Writer;
 
 const TIDY_INTERVAL_MS: i64 = 60_000;
+/// The actuator stamps an object within this time before it deletes it.
+const STAMP_BEFORE_DELETION_MS: i64 = 10_000;
+/// The field manager of the actuator, with either of its accounts.
+pub(crate) const PICKET: &str = "picket";
 
 /// The current copy of each tracked object, and the changes that led to it. The first list of a
 /// kind is the starting point, so its objects do not count as created.
@@ -47,6 +55,8 @@ pub struct History {
     /// Why a watch does not work.
     failures: BTreeMap<(Kind, Option<String>), String>,
     log: ChangeLog,
+    good: good::GoodStates,
+    kept: kept::KeptVersions,
     now: Option<Timestamp>,
     tidied_at: Timestamp,
 }
@@ -68,7 +78,13 @@ struct Version {
     /// Changes with the content of a ConfigMap that Picket may not read.
     content: Option<String>,
     /// The whole copy of a workload. As text, it takes a tenth of the memory.
-    text: Option<Box<str>>,
+    text: Option<Arc<str>>,
+    /// Of the kinds that Picket can restore.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    restorable: Option<kept::Content>,
+    /// When Picket wrote only its annotations, if that was the last update.
+    #[serde(skip)]
+    stamped_at: Option<Timestamp>,
     /// What the controller says about a Gateway or an HTTPRoute.
     #[serde(skip_serializing_if = "Option::is_none")]
     admission: Option<Box<Admission>>,
@@ -127,6 +143,7 @@ impl History {
         if now.since_ms(self.tidied_at) >= TIDY_INTERVAL_MS {
             self.tidied_at = now;
             self.log.expire(now);
+            self.tidy_good_states(now);
             for version in self.versions.values_mut() {
                 version.parsed.take();
             }
@@ -253,30 +270,42 @@ impl History {
         if known.is_some_and(|known| identity(known) != object) {
             self.remove(kind, &(new.namespace.clone(), new.name.clone()));
         }
-        let mut earlier = self.versions.remove(&version_key(&object));
-        let earlier_lines = earlier.as_mut().and_then(|old| old.lines.take());
-        let known = earlier.as_ref().and_then(|old| old.admission.as_deref());
+        let earlier = self.versions.remove(&version_key(&object));
+        let mut earlier = earlier.unwrap_or_default();
+        let known = earlier.admission.as_deref();
         let seen_at = self.time_of_undated(kind, &new.namespace);
         version.admission = Admission::read(kind, raw, known, seen_at).map(Box::new);
-        let change = match self.objects.get(kind, &new.namespace, &new.name) {
-            Some(old) => self.edit(old, &new, raw, [&earlier.unwrap_or_default(), &version]),
+        let old = self.objects.get(kind, &new.namespace, &new.name);
+        let mut change = match old {
+            Some(old) => self.edit(old, &new, raw, [&earlier, &version]),
             None => self.creation(&new, raw),
         };
+        if let (Some(change), Some(now)) = (&mut change, self.now) {
+            // The API server's clock may be ahead.
+            change.at = change.at.min(now);
+        }
+        let changed_at = change.as_ref().map(|change| change.at);
         if kind == Kind::ConfigMap && !is_unread {
-            let at = change
-                .as_ref()
-                .map(|change| change.at.min(self.now.unwrap_or(change.at)));
-            let edit = earlier_lines.map(|lines| (*lines, at));
+            let edit = earlier.lines.take().map(|lines| (*lines, changed_at));
             version.lines = Some(Box::new(ConfigLines::next(raw, &self.key, edit)));
         }
-        if let Some(mut change) = change {
-            // The API server's clock may be ahead.
-            change.at = self.now.map_or(change.at, |now| now.min(change.at));
+        let text = tracked::fold(kind, &mut new.fields);
+        let is_same = text == earlier.text && old.is_some_and(|old| old.fields == new.fields);
+        if is_same && version.written > earlier.written {
+            let writer = Writer::of(raw, &[], earlier.written);
+            let is_stamp = writer.is_some_and(|writer| writer.manager == PICKET);
+            version.stamped_at = self.now.filter(|_| is_stamp);
+        }
+        version.text = if is_same { earlier.text } else { text };
+        version.restorable = earlier.restorable;
+        if let Some(change) = change {
             self.log.record(change);
         }
-        version.text = tracked::fold(kind, &mut new.fields);
         self.versions.insert(version_key(&object), version);
         self.objects.put(new);
+        if kept::KINDS.contains(&kind) && !is_unread {
+            self.follow_content(&object, raw, is_same, changed_at);
+        }
     }
 
     fn creation(&self, new: &Object, raw: &Value) -> Option<ObjectChange> {
@@ -340,7 +369,7 @@ impl History {
         })
     }
 
-    fn has_autoscaler(&self, workload: &Object) -> bool {
+    pub(crate) fn has_autoscaler(&self, workload: &Object) -> bool {
         let kind = Kind::HorizontalPodAutoscaler;
         let mut autoscalers = self.objects.in_namespace(kind, &workload.namespace);
         autoscalers.any(|autoscaler| {
@@ -355,18 +384,24 @@ impl History {
             return;
         };
         let object = identity(old);
-        let version = version_key(&object);
+        let (version, at) = (version_key(&object), self.time_of_undated(kind, &key.0));
         // Nodes come and go all day.
         if kind != Kind::Node {
+            let stamped_at = self.versions.get(&version).and_then(|it| it.stamped_at);
+            let is_undo = matches!(kind, Kind::Service | Kind::ConfigMap)
+                && stamped_at.is_some_and(|then| at.since_ms(then) <= STAMP_BEFORE_DELETION_MS);
             let change = ObjectChange {
-                object,
+                object: object.clone(),
                 change_type: ChangeType::Deleted,
-                at: self.time_of_undated(kind, &key.0),
-                manager: None,
+                at,
+                manager: is_undo.then(|| PICKET.to_owned()),
                 tool: None,
                 fields: difference::whole(Some(self.whole(old)), None),
             };
             self.log.record(change);
+        }
+        if kept::KINDS.contains(&kind) {
+            self.retire(&object, at);
         }
         self.versions.remove(&version);
         self.objects.remove(kind, key);
@@ -431,7 +466,7 @@ impl History {
     }
 }
 
-fn identity(object: &Object) -> ChangedObject {
+pub(crate) fn identity(object: &Object) -> ChangedObject {
     ChangedObject {
         kind: object.kind.as_str().to_owned(),
         namespace: object.namespace.clone(),

@@ -1,9 +1,11 @@
 //! Saves a history, and restores it.
 
 use super::difference::field_value;
+use super::good::GoodState;
+use super::kept::{ContentId, Kept};
 use super::tracked::{HashKey, screen_data};
 use super::{History, ListState, Version, identity, version_key};
-use crate::{Kind, Object};
+use crate::{Kind, Object, ProblemSubject};
 use picket_core::change::{ObjectChange, PathStep};
 use picket_core::time::Timestamp;
 use serde::{Deserialize, Serialize};
@@ -11,6 +13,7 @@ use serde_json::{Value, json};
 use std::borrow::Cow;
 use std::collections::BTreeSet;
 use std::io::{self, BufRead, Write};
+use std::sync::Arc;
 
 /// One line of JSON, so that neither saving nor restoring needs a second copy in memory.
 #[derive(Serialize, Deserialize)]
@@ -23,6 +26,12 @@ enum Line<'a> {
     /// The kind, namespace and name come first.
     Object([String; 3], Cow<'a, Value>, Cow<'a, Version>),
     Change(Cow<'a, ObjectChange>),
+    /// The actuator's public key.
+    SealedFor(String),
+    /// Its text is empty if it is that of the object above.
+    Kept(ContentId, Kept),
+    /// The workload's kind, namespace and name come first.
+    Good([String; 3], Cow<'a, GoodState>),
 }
 
 impl History {
@@ -54,7 +63,25 @@ impl History {
         for change in self.log.all() {
             write(Line::Change(Cow::Borrowed(change)))?;
         }
+        if let Some(key) = &self.kept.sealed_for {
+            write(Line::SealedFor(key.clone()))?;
+        }
+        for (id, kept) in &self.kept.by_id {
+            let mut kept = kept.clone();
+            if self.current_text(&kept) == Some(&kept.text) {
+                kept.text = Arc::default();
+            }
+            write(Line::Kept(*id, kept))?;
+        }
+        for (workload, state) in &self.good.by_workload {
+            let names = [&workload.kind, &workload.namespace, &workload.name].map(String::clone);
+            write(Line::Good(names, Cow::Borrowed(state)))?;
+        }
         out.flush()
+    }
+
+    fn current_text(&self, kept: &Kept) -> Option<&Arc<str>> {
+        self.versions.get(&version_key(&kept.object))?.text.as_ref()
     }
 
     /// Reads what [`Self::save`] wrote. The next lists reveal what has changed since. ConfigMaps
@@ -107,6 +134,18 @@ impl History {
                     history
                         .log
                         .record(screened(change.into_owned(), &history.key));
+                }
+                Line::SealedFor(key) => history.kept.sealed_for = Some(key),
+                Line::Kept(id, mut kept) if is_kept(&kept.object.kind, &kept.object.namespace) => {
+                    if kept.text.is_empty() {
+                        kept.text = history.current_text(&kept).cloned().unwrap_or_default();
+                    }
+                    history.kept.by_id.insert(id, kept);
+                }
+                Line::Good([kind, namespace, name], state) => {
+                    let workload = ProblemSubject::new(&kind, &(namespace, name));
+                    let states = &mut history.good.by_workload;
+                    states.insert(workload, state.into_owned());
                 }
                 _ => {}
             }

@@ -9,6 +9,7 @@ use picket_core::revert::state_of;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 use sha2::{Digest as _, Sha256};
+use std::sync::Arc;
 
 pub(crate) use picket_core::change::HASH_PREFIX;
 const HASH_BYTES: usize = "[hash:5d41402abc4b]".len();
@@ -59,9 +60,15 @@ pub(crate) struct HashKey(pub [u8; 32]);
 impl HashKey {
     /// The hash is too short for anyone to extend it.
     pub fn hash(&self, value: &Value) -> String {
+        let bytes = self.number(value).to_be_bytes();
+        format!("{HASH_PREFIX}{}]", hex::encode(&bytes[..6]))
+    }
+
+    pub fn number(&self, value: &Value) -> u64 {
         let keyed = Sha256::new().chain_update(self.0);
         let hash = keyed.chain_update(value.to_string()).finalize();
-        format!("{HASH_PREFIX}{}]", hex::encode(&hash[..6]))
+        let bytes = hash.into_iter().take(8);
+        bytes.fold(0, |number, byte| (number << 8) | u64::from(byte))
     }
 
     /// Returns true if one side is the hash of the other. Releases differ in what they hide.
@@ -105,7 +112,7 @@ pub(crate) fn copy(kind: Kind, raw: &Value, with_content: bool, key: &HashKey) -
 }
 
 /// Returns the whole copy of a workload as text, and leaves only its outline in `copy`.
-pub(super) fn fold(kind: Kind, copy: &mut Value) -> Option<Box<str>> {
+pub(super) fn fold(kind: Kind, copy: &mut Value) -> Option<Arc<str>> {
     let text = Kind::WORKLOADS.contains(&kind).then(|| copy.to_string())?;
     *copy = outline(copy, &["spec", "template", "metadata", "labels"]);
     Some(text.into())

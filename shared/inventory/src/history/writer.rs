@@ -1,7 +1,8 @@
 //! Reads from `managedFields` who made a change, and when.
 
+use super::difference::named_items;
 use crate::fields::{array_at, string_at, timestamp_at};
-use picket_core::change::{FieldChange, FieldValue, PathStep};
+use picket_core::change::{FieldChange, FieldPath, FieldValue, PathStep};
 use picket_core::owner::ManagingTool;
 use picket_core::time::Timestamp;
 use serde_json::{Value, json};
@@ -74,6 +75,69 @@ fn owns(entry: &Value, field: &FieldChange) -> bool {
         }
     }
     field.after != FieldValue::Absent
+}
+
+/// Returns the items of lists, the labels and the annotations of a pod template that no writer owns.
+/// The API server records the owners before it calls webhooks, and no default adds one of these.
+pub(super) fn injected(workload: &Value) -> Vec<FieldPath> {
+    let owners = entries(workload).filter_map(|entry| entry.pointer("/fieldsV1/f:spec/f:template"));
+    let (owners, mut found) = (owners.collect::<Vec<_>>(), Vec::new());
+    if !owners.is_empty() {
+        let mut path = FieldPath::of_keys(&["spec", "template"]).0;
+        collect_unowned(
+            &mut path,
+            &workload["spec"]["template"],
+            &owners,
+            &mut found,
+        );
+    }
+    found
+}
+
+fn collect_unowned(
+    path: &mut Vec<PathStep>,
+    value: &Value,
+    owners: &[&Value],
+    found: &mut Vec<FieldPath>,
+) {
+    // A value that is replaced as a whole has no inner entries.
+    if owners.iter().any(|owned| **owned == json!({})) {
+        return;
+    }
+    let is_open = value.is_array()
+        || matches!(path.last(), Some(PathStep::Key(key)) if key == "labels" || key == "annotations");
+    let inner: Vec<_> = match value {
+        Value::Array(items) => named_items(items).unwrap_or_default(),
+        Value::Object(fields) => fields
+            .iter()
+            .map(|(key, inner)| (PathStep::Key(key.clone()), inner))
+            .collect(),
+        _ => return,
+    };
+    for (step, value) in inner {
+        let owners = owners.iter().filter_map(|it| owned_part(it, &step, value));
+        let owners: Vec<_> = owners.collect();
+        path.push(step);
+        if is_open && owners.is_empty() {
+            found.push(FieldPath(path.clone()));
+        } else {
+            collect_unowned(path, value, &owners, found);
+        }
+        path.pop();
+    }
+}
+
+/// Steps into `fieldsV1`, which names an item as in `k:{"containerPort":80,"protocol":"TCP"}`.
+fn owned_part<'a>(owned: &'a Value, step: &PathStep, value: &Value) -> Option<&'a Value> {
+    if let PathStep::Key(key) = step {
+        return owned.get(format!("f:{key}"));
+    }
+    owned.as_object()?.iter().find_map(|(name, inner)| {
+        let keys: Value = serde_json::from_str(name.strip_prefix("k:")?).ok()?;
+        let mut keys = keys.as_object()?.iter();
+        keys.all(|(key, wanted)| value[key] == *wanted)
+            .then_some(inner)
+    })
 }
 
 pub(super) fn latest_write(object: &Value) -> Option<Timestamp> {

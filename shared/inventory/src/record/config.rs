@@ -18,7 +18,16 @@ pub struct ConfigMap {
 
 impl Record for ConfigMap {
     fn read(object: &Value) -> Self {
-        let created = creation_time(object);
+        Self {
+            created: creation_time(object),
+            changed: Self::changed_at(object),
+            hosts: ConfigHosts::read(object),
+        }
+    }
+}
+
+impl ConfigMap {
+    pub(crate) fn changed_at(object: &Value) -> Timestamp {
         // The API server records the fields and the time of each writer's last change. Changes of
         // labels and annotations are ignored, because they have no effect on pods.
         let has_content = |entry: &&Value| {
@@ -32,11 +41,7 @@ impl Record for ConfigMap {
         let changed = writes
             .filter_map(|entry| timestamp_at(entry, "/time"))
             .max();
-        Self {
-            created,
-            changed: changed.unwrap_or(created),
-            hosts: ConfigHosts::read(object),
-        }
+        changed.unwrap_or_else(|| creation_time(object))
     }
 }
 

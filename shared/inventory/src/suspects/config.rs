@@ -63,7 +63,7 @@ fn content<'a>(object: &'a Value, key: &str) -> Option<&'a Value> {
 }
 
 /// Returns when a pod's containers last started, or tried to.
-fn started_at(pod: &Pod) -> Timestamp {
+pub(super) fn started_at(pod: &Pod) -> Timestamp {
     let containers = pod.containers.iter();
     let starts = containers.filter_map(|one| one.changed_at().or(one.latest_end()?.at));
     starts.max().unwrap_or(pod.created)
@@ -80,10 +80,9 @@ pub(super) fn read(case: &Case<'_>) -> Option<Fit> {
         return None;
     }
     let since = case.scene.failing.since;
-    if new.is_null() {
-        let missing = format!("configmap {name:?} not found");
+    if new.is_null() && target.says(&format!("configmap {name:?} not found")) {
         let why = format!("pods of {} cannot start without it", target.name());
-        return (target.says(&missing)).then(|| Fit::new(Support::Certain, why).effective(since));
+        return Some(Fit::new(Support::Certain, why).effective(since));
     }
     let mut readings = readings(template, name);
     let is_read = |key: &str| (readings.iter()).any(|one| one.key.is_none_or(|own| own == key));
@@ -113,6 +112,12 @@ pub(super) fn read(case: &Case<'_>) -> Option<Fit> {
     // Kubernetes records starts in whole seconds.
     let restart = starts.filter(|at| at.plus_ms(999) >= change.at).min();
     let is_live = readings.iter().any(|one| one.is_live);
+    if new.is_null() {
+        // Pods start without a ConfigMap that is optional.
+        let at = restart.filter(|_| !has_worked(case))?;
+        let why = format!("the newer pods of {} do not find it", target.name());
+        return Some(Fit::new(Support::Opaque, why).effective(at.min(since).max(change.at)));
+    }
     let what = match changed.first() {
         Some(key) => format!("its key {key}"),
         None => "it".to_owned(),

@@ -13,9 +13,11 @@ mod operator;
 mod past;
 mod release;
 mod repeat;
+mod restore;
 mod rights;
 mod routing;
 mod scaling;
+mod settings;
 mod target;
 mod template;
 mod users;
@@ -33,6 +35,7 @@ use picket_core::change::{
 };
 use picket_core::ids::ServiceId;
 use picket_core::time::Timestamp;
+pub use restore::{Restore, find_restores};
 use serde_json::Value;
 use std::cmp::Reverse;
 use target::{Scene, Target, Trouble};
@@ -158,7 +161,7 @@ impl<'a> Case<'a> {
     }
 
     fn fit(&self) -> Option<Fit> {
-        let relations: [fn(&Case<'_>) -> Option<Fit>; 12] = [
+        let relations: [fn(&Case<'_>) -> Option<Fit>; 13] = [
             routing::service,
             routing::route,
             entrance::gateway,
@@ -170,6 +173,7 @@ impl<'a> Case<'a> {
             config::read,
             template::rollout,
             scaling::scales,
+            settings::rollout,
             own_object,
         ];
         let fits = relations.iter().filter_map(|relation| relation(self));
@@ -238,18 +242,18 @@ impl Candidate<'_> {
         // A change that was made again belongs to the failure that it started the first time.
         let first = repeat::earlier(past, self.step).last();
         let first_at = first.map_or(self.case.change.at, |step| past.change(step).at);
+        // The symptoms of an object that was replaced begin with its deletion.
+        let first_at = first_at.min(self.case.before.ends_at());
         first_at <= since.plus_ms(tolerance) && since.since_ms(self.effect_at()) <= lookback
     }
 
-    fn into_suspect(self, past: &Past<'_>) -> Suspect {
-        let Self {
-            case, fit, step, ..
-        } = self;
+    fn to_suspect(&self, past: &Past<'_>) -> Suspect {
+        let (case, fit, step) = (self.case, &self.fit, self.step);
         let (failing, target) = (&case.scene.failing.workload, &case.target.id);
         let mut change = case.change.clone();
         if change.change_type == ChangeType::Edited {
             if !fit.fields.is_empty() {
-                change.fields = fit.fields;
+                change.fields.clone_from(&fit.fields);
             } else if !change.fields.iter().all(is_metadata) {
                 change.fields.retain(|field| !is_metadata(field));
             }
@@ -263,13 +267,13 @@ impl Candidate<'_> {
             way_back = release::helm_rollback(&case).unwrap_or(way_back);
         }
         let (old, new) = case.versions();
-        let mut why = fit.why;
+        let mut why = fit.why.clone();
         if change.change_type == ChangeType::Created && case.changes(case.target) && !old.is_null()
         {
             change.fields = differences(old, new);
             change
                 .fields
-                .retain(|field| !is_metadata(field) && !template::is_bookkeeping(field));
+                .retain(|field| !template::is_bookkeeping(&field.path));
             change.change_type = ChangeType::Edited;
             why = format!("it was deleted and created again, and {why}");
         }
@@ -280,12 +284,13 @@ impl Candidate<'_> {
             failing.clone()
         };
         let users = match &way_back {
-            WayBack::Revert(revert) => users::find(&case, past.now(), revert),
+            WayBack::Revert(revert) => users::of_revert(&case, past.now(), revert),
             _ => Vec::new(),
         };
         let users = users.into_iter().map(|(id, _)| id);
         Suspect {
             way_back,
+            same_as_restore: Vec::new(),
             also_changes: users.filter(|id| *id != workload).collect(),
             repeated_by,
             change,
@@ -326,8 +331,10 @@ pub fn find_suspects(inventory: &Inventory, failing: &FailingWorkload) -> Vec<Su
         });
     }
     found.retain(|one| !one.is_over);
-    let best = found.into_iter().take(SUSPECTS_MAX);
-    best.map(|one| bounded(one.into_suspect(&past))).collect()
+    found.truncate(SUSPECTS_MAX);
+    let mut suspects: Vec<_> = found.iter().map(|one| one.to_suspect(&past)).collect();
+    restore::offer(inventory, &past, &found, &mut suspects);
+    suspects.into_iter().map(bounded).collect()
 }
 
 /// Like [`find_suspects`]. If none of the workload's calls is known, it also follows the Services
@@ -358,8 +365,8 @@ pub fn find_suspects_with_hints(inventory: &Inventory, failing: &FailingWorkload
     found
 }
 
-/// Leaves out what makes a suspect too large: long values, then further fields, and a long command
-/// or manifest.
+/// Leaves out what makes a suspect too large: long values, then further fields, and a long way
+/// back.
 fn bounded(mut suspect: Suspect) -> Suspect {
     fn bytes(value: &impl serde::Serialize) -> usize {
         serde_json::to_vec(value).map_or(usize::MAX, |bytes| bytes.len())
@@ -378,7 +385,10 @@ fn bounded(mut suspect: Suspect) -> Suspect {
         total += bytes(&*field);
         total <= SUSPECT_BYTES_MAX / 2
     });
-    if bytes(&(&suspect.way_back, &suspect.also_changes)) > SUSPECT_BYTES_MAX / 2 {
+    if bytes(&suspect) > SUSPECT_BYTES_MAX {
+        suspect.same_as_restore.clear();
+    }
+    if bytes(&suspect) > SUSPECT_BYTES_MAX {
         suspect.also_changes.clear();
         let why = "the change is too large to show; apply the object from its source";
         suspect.way_back = WayBack::Unknown(why.to_owned());
@@ -390,7 +400,8 @@ fn judge<'a>(scene: &'a Scene<'a>, past: &'a Past<'a>, step: usize) -> Option<Ca
     let (kind, change) = (past.kind(step), past.change(step));
     let is_read_by_new_pods = admission::KINDS.contains(&kind) || kind == Kind::ConfigMap;
     let is_old = !is_read_by_new_pods && scene.failing.since.since_ms(change.at) > LOOKBACK_MS;
-    if is_old || repeat::is_repair_by_picket(kind, change) {
+    let is_restore = || scene.inventory.history.can_restore() && repeat::is_restore(past, step);
+    if is_old || repeat::is_repair_by_picket(kind, change) || is_restore() {
         return None;
     }
     let (before, after) = past.around(step);

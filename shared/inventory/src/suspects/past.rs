@@ -104,12 +104,13 @@ impl<'a> Past<'a> {
     pub fn around(&'a self, step: usize) -> (Moment<'a>, Moment<'a>) {
         let (earlier, _) = self.neighbours(step);
         let change = self.change(step);
-
+        let replaces_repair = Kind::WORKLOADS.contains(&self.kind(step))
+            && matches!(earlier, [.., repair, _] if super::repeat::is_by_picket(self.change(*repair)));
         let replaced = earlier.last().copied().filter(|last| {
             let last = self.change(*last);
             last.change_type == ChangeType::Deleted
                 && change.at.since_ms(last.at) <= REPLACEMENT_MS
-                && super::repeat::earlier(self, step).next().is_none()
+                && (replaces_repair || super::repeat::earlier(self, step).next().is_none())
         });
         (self.before(replaced.unwrap_or(step)), self.before(step + 1))
     }
@@ -139,6 +140,11 @@ pub(super) struct Moment<'a> {
 }
 
 impl<'a> Moment<'a> {
+    /// Returns the time of its step. The present has none.
+    pub fn ends_at(self) -> Timestamp {
+        self.past.change(self.step).at
+    }
+
     /// Returns an object; `null` if it did not exist.
     pub fn get(self, kind: Kind, namespace: &'a str, name: &str) -> &'a Value {
         let past = self.past;

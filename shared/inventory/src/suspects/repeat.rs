@@ -5,7 +5,8 @@ use super::rights::{covers, rules_of};
 use super::target::template_of;
 use super::{Case, is_metadata, keys};
 use crate::Kind;
-use picket_core::change::{ChangeType, ObjectChange};
+use crate::history::PICKET;
+use picket_core::change::{ChangeType, FieldChange, ObjectChange};
 use picket_core::owner::is_delivery_controller;
 
 /// A nightly job repeats its change within this time.
@@ -18,7 +19,7 @@ const JOB_MS: i64 = 10 * 60_000;
 const SLACK_MS: i64 = 2_000;
 
 pub(super) fn is_by_picket(change: &ObjectChange) -> bool {
-    change.manager.as_deref() == Some("picket")
+    change.manager.as_deref() == Some(PICKET)
 }
 
 /// Returns true for a rollback or a restart by Picket, whose harm its grade would have shown. Less
@@ -34,6 +35,27 @@ pub(super) fn is_repair_by_picket(kind: Kind, change: &ObjectChange) -> bool {
     is_by_picket(change)
         && Kind::WORKLOADS.contains(&kind)
         && fields.any(|field| !keys(field).any(|key| may_harm_later.contains(&key)))
+}
+
+/// Returns true for a restore by Picket or its undo, whose harm its grade would have shown. In a
+/// workload, it sets only values that were there lately, and is more than a scaling.
+pub(super) fn is_restore(past: &Past<'_>, step: usize) -> bool {
+    let (kind, change) = (past.kind(step), past.change(step));
+    if !is_by_picket(change) || !Kind::WORKLOADS.contains(&kind) {
+        return is_by_picket(change) && matches!(kind, Kind::Service | Kind::ConfigMap);
+    }
+    let was_there = |field: &FieldChange| {
+        let mut earlier = past.neighbours(step).0.iter();
+        earlier.any(|other| {
+            let moment = past.before(*other);
+            let object = moment.get(kind, &change.object.namespace, &change.object.name);
+            change.at.since_ms(moment.ends_at()) <= REPEAT_MS
+                && !object.is_null()
+                && field.path.get(object) == field.after.parsed().as_ref()
+        })
+    };
+    let fields = || change.fields.iter();
+    fields().all(was_there) && !fields().all(|field| keys(field).eq(["spec", "replicas"]))
 }
 
 /// Returns true if Picket has restored an earlier pod template since this step.
@@ -72,7 +94,7 @@ pub(super) fn takes_back(past: &Past<'_>, step: usize) -> bool {
     let change = past.change(step);
     let undone = past.neighbours(step).0.iter().rev().find(|other| {
         let other = past.change(**other);
-        let is_undone = |field: &picket_core::change::FieldChange| {
+        let is_undone = |field: &FieldChange| {
             (other.fields.iter()).any(|one| {
                 (&one.path, &one.before, &one.after) == (&field.path, &field.after, &field.before)
             })

@@ -2,7 +2,8 @@
 
 use super::target::{Trouble, containers};
 use super::{Case, Fit, Support, keys};
-use picket_core::change::{FieldChange, FieldValue, PathStep};
+use crate::history::differences;
+use picket_core::change::{ChangeType, FieldChange, FieldPath, FieldValue, PathStep};
 use picket_core::quantity::parse_json_field as amount;
 use serde_json::Value;
 
@@ -20,10 +21,24 @@ pub(super) fn rollout(case: &Case<'_>) -> Option<Fit> {
     if old.is_null() || new.is_null() || old == new || !is_in_use {
         return None;
     }
-    let weighed = case
-        .fields()
-        .filter_map(|field| Some((weigh(case, field)?, field)));
-    let mut weighed: Vec<_> = weighed.collect();
+    let replaced;
+    let mut weighed: Vec<_> = if case.change.change_type == ChangeType::Created {
+        // All its pods are new, so any field may be at fault.
+        let whole = case.fields().filter_map(|field| weigh(case, field)).max();
+        replaced = differences(case.versions().0, case.versions().1);
+        let weigh_part = |field| {
+            let is_of_pod =
+                keys(field).any(|key| key == "template") && !is_bookkeeping(&field.path);
+            Some((weigh(case, field).max(whole.filter(|_| is_of_pod))?, field))
+        };
+        // Of fields that only the whole speaks for, those that fit by themselves come first.
+        let mut parts: Vec<_> = replaced.iter().filter_map(weigh_part).collect();
+        parts.sort_by_cached_key(|(_, field)| std::cmp::Reverse(weigh(case, field)));
+        parts
+    } else {
+        let weigh_field = |field| Some((weigh(case, field)?, field));
+        case.fields().filter_map(weigh_field).collect()
+    };
     // Many charts hash their labels too, so a checksum says nothing beside another field.
     let has_only_checksums = weighed.iter().all(|(_, field)| is_checksum(field));
     weighed.retain(|(_, field)| has_only_checksums || !is_checksum(field));
@@ -50,9 +65,10 @@ pub(super) fn is_checksum(field: &FieldChange) -> bool {
         if key.contains("checksum") || key.ends_with("hash"))
 }
 
-/// Returns true for the labels and annotations of a template, which every release rewrites.
-pub(super) fn is_bookkeeping(field: &FieldChange) -> bool {
-    keys(field).any(|key| key == "metadata")
+/// Returns true for labels and annotations, which every release rewrites.
+pub(super) fn is_bookkeeping(path: &FieldPath) -> bool {
+    let mut steps = path.0.iter();
+    steps.any(|step| matches!(step, PathStep::Key(key) if key == "metadata"))
 }
 
 /// Returns how well one field fits the stage at which the pods fail.
@@ -155,6 +171,8 @@ fn weigh(case: &Case<'_>, field: &FieldChange) -> Option<Support> {
             let is_named = target.says(&format!("{} probe", &name[1..name.len() - "Probe".len()]));
             Some(if is_named { support } else { Support::Weak })
         }
+        // A probe can name its port.
+        (Trouble::Running, "ports") if target.says(" probe ") => Some(Support::Weak),
         (Trouble::Running, "volumes" | "volumeMounts" | "envFrom")
             if says_any(&["MountVolume", "\" not found"]) =>
         {

@@ -1,5 +1,6 @@
 mod operators;
 mod releases;
+mod restores;
 mod shared;
 
 use super::*;

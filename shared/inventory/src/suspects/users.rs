@@ -1,10 +1,11 @@
-//! Finds the workloads that the revert of an object changes.
+//! Finds the workloads that the revert or restore of an object changes.
 
 use super::past::Moment;
 use super::target::template_of;
 use super::{Case, routing};
 use crate::Kind;
 use crate::record::ConfigSources;
+use picket_core::change::{ChangedObject, FieldPath, FieldValue};
 use picket_core::ids::ServiceId;
 use picket_core::revert::Revert;
 use serde_json::Value;
@@ -17,24 +18,37 @@ const KINDS: [Kind; 5] = [
     Kind::CronJob,
 ];
 
-/// Returns the workloads that use the object now, or will after the revert.
-pub(super) fn find<'a>(
+pub(super) fn of_revert<'a>(
     case: &Case<'a>,
     now: Moment<'a>,
     revert: &Revert,
 ) -> Vec<(ServiceId, &'a Value)> {
-    let object = &case.change.object;
-    let namespace = object.namespace.as_str();
-    let current = now.get(case.kind, namespace, &object.name);
+    let values = revert.fields.iter().map(|it| (&it.path, &it.before));
+    find(now, &case.target.id, &revert.object, values)
+}
+
+/// Returns the workloads that use the object now, or will once it has these values. It is in the
+/// namespace of `beside`.
+pub(super) fn find<'a, 'v>(
+    now: Moment<'a>,
+    beside: &'a ServiceId,
+    object: &ChangedObject,
+    values: impl Iterator<Item = (&'v FieldPath, &'v FieldValue)>,
+) -> Vec<(ServiceId, &'a Value)> {
+    let Some(object_kind) = Kind::from_name(&object.kind) else {
+        return Vec::new();
+    };
+    let namespace = beside.namespace.as_str();
+    let current = now.get(object_kind, namespace, &object.name);
     let mut restored = current.clone();
-    for field in &revert.fields {
-        field.path.set(&mut restored, field.before.parsed());
+    for (path, value) in values {
+        path.set(&mut restored, value.parsed());
     }
     let mut users = Vec::new();
     for kind in KINDS {
         for (name, workload) in now.list(kind, namespace) {
             let template = template_of(kind, workload);
-            let uses = |version: &Value| match case.kind {
+            let uses = |version: &Value| match object_kind {
                 Kind::ConfigMap => ConfigSources::read(&template["spec"])
                     .config_maps
                     .contains(&object.name),
@@ -48,7 +62,7 @@ pub(super) fn find<'a>(
                 }
             };
             if uses(current) || uses(&restored) {
-                let cluster = case.target.id.cluster.clone();
+                let cluster = beside.cluster.clone();
                 let id = ServiceId::of_workload(cluster, namespace, kind.as_str(), name);
                 users.push((id, workload));
             }

@@ -20,7 +20,7 @@ fn is_redacted(value: &FieldValue) -> bool {
     matches!(value, FieldValue::Redacted(_))
 }
 
-fn is_managed(object: &Value) -> bool {
+pub(super) fn is_managed(object: &Value) -> bool {
     object["metadata"]["labels"]["picket.dev/managed"] != "false"
 }
 
@@ -39,11 +39,15 @@ pub(super) fn find<'a>(
     }
     .versions();
     let is_workload = Kind::WORKLOADS.contains(&case.kind);
+    // A rollback leaves these alone.
+    let is_of_settings = current["spec"]["template"].is_object()
+        && !change.fields.is_empty()
+        && change.fields.iter().all(super::settings::is_setting);
     match change.change_type {
         ChangeType::Created if old.is_null() => {
             return WayBack::Command(kubectl(case, "delete", &[]));
         }
-        ChangeType::Edited if is_workload && case.changes(case.target) => {
+        ChangeType::Edited if is_workload && case.changes(case.target) && !is_of_settings => {
             if !change.fields.is_empty() && change.fields.iter().all(super::template::is_checksum) {
                 return unknown(
                     "an earlier pod template would read the same content; restore that from its source",
@@ -86,7 +90,7 @@ pub(super) fn find<'a>(
     // Picket's own write is the undo of a revert that did harm.
     let may_revert = is_unchanged && !repeat::is_by_picket(change) && is_managed(current);
     if let Some(revert) = revert.filter(|revert| may_revert && revert.check().is_ok())
-        && users::find(case, now, &revert)
+        && users::of_revert(case, now, &revert)
             .iter()
             .all(|(id, user)| is_managed(user) || *id == case.target.id)
     {

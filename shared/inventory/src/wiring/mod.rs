@@ -48,7 +48,7 @@ pub(crate) struct Links {
     is_cut: bool,
 }
 
-fn subject_of(id: &ServiceId) -> ProblemSubject {
+pub(crate) fn subject_of(id: &ServiceId) -> ProblemSubject {
     ProblemSubject {
         namespace: id.namespace.clone(),
         kind: id.kind().unwrap_or(Kind::Deployment.as_str()).to_owned(),

@@ -1,5 +1,6 @@
 use super::*;
 use crate::samples::{self, id};
+use picket_core::action::Remediation;
 use picket_core::change::Suspect;
 use picket_core::ids::EntryId;
 use picket_core::outcome::Receipt;
@@ -23,13 +24,14 @@ pub fn edited_service(workload: &str) -> Suspect {
         is_certain: true,
         is_hinted: false,
         repeated_by: None,
+        same_as_restore: Vec::new(),
         also_changes: Vec::new(),
     }
 }
 
 /// Suspects its change for each later failure of a caller of the changed workload, and for each
 /// later problem.
-struct OneChange(Suspect);
+pub struct OneChange(pub Suspect);
 
 impl ClusterReader for OneChange {
     async fn read(
@@ -100,12 +102,46 @@ async fn offers_the_revert_of_a_callee_while_its_caller_fails() {
     let digest = failures.reverts_of(&id("api")).pop_first().unwrap();
     let shared = [(id("db"), [digest.clone()].into())].into();
     assert_eq!(failures.reverts_by_other_user(), shared);
-    let explained = failures.explained_by(&id("api"), &digest);
+    let WayBack::Revert(revert) = suspect().way_back else {
+        unreachable!();
+    };
+    let explained = failures.explained_by(&Action {
+        service: id("api"),
+        remediation: Remediation::RevertChange { revert },
+    });
     assert_eq!(explained, [id("api"), id("front")].into());
     for (later_ms, offers) in [(605_000, 1), (605_000 + OFFER_LINGERS_MS, 0)] {
         search(&mut failures, suspect(), (&[], &[]), later_ms).await;
         assert_eq!(failures.of(&id("front")), None);
         assert_eq!(failures.reverts_of(&id("api")).len(), offers);
+    }
+}
+
+#[tokio::test]
+async fn attests_each_step_of_a_restore_until_after_its_failure() {
+    let remediation = picket_test_kit::sample_restore();
+    let digests: Vec<_> = remediation.steps().iter().map(ObjectStep::digest).collect();
+    let suspect = Suspect {
+        way_back: WayBack::Restore(remediation.steps().to_vec()),
+        also_changes: vec![id("db")],
+        ..edited_service("cart")
+    };
+    let mut failures = SuspectedFailures::default();
+    let problems = [samples::problem(id("front"), "CrashLoop", CHANGED_AT)];
+    search(&mut failures, suspect.clone(), (&[], &problems), 0).await;
+    assert!(failures.reverts_of(&id("cart")).is_empty());
+    // The last step is that of the workload itself.
+    let shared = [(id("db"), digests[..2].iter().cloned().collect())].into();
+    assert_eq!(failures.reverts_by_other_user(), shared);
+    let explained = failures.explained_by(&Action {
+        service: id("api"),
+        remediation,
+    });
+    assert_eq!(explained, ["api", "cart", "front"].map(id).into());
+    for (later_ms, attested) in [(5_000, &digests[..]), (5_000 + OFFER_LINGERS_MS, &[])] {
+        search(&mut failures, suspect.clone(), (&[], &[]), later_ms).await;
+        let attested = attested.iter().cloned().collect();
+        assert_eq!(failures.restores_of(&id("cart")), attested);
     }
 }
 
@@ -134,10 +170,7 @@ async fn publishes_an_objects_problem_with_its_workload_and_offers_no_repeated_r
         search(&mut failures, suspect, (&[], &problems), 0).await;
         let failure = failures.of(&id("api")).unwrap();
         assert_eq!(failure.problem.as_ref(), problems.first());
-        let grade = |name| match edited_service(name).way_back {
-            WayBack::Revert(revert) => failures.grade_if_repeated(&revert),
-            _ => unreachable!(),
-        };
+        let grade = |name| failures.grade_if_repeated(&[edited_service(name).change.object]);
         let why = "the repair did not last: CronJob sync changed Service api again".to_owned();
         assert_eq!(
             grade("api"),

@@ -43,7 +43,7 @@ impl WatchedAction {
     /// killed at a higher limit would have been killed at the old one.
     pub(super) fn has_stopped_target(&self) -> bool {
         let now = self.after.last().and_then(|sample| sample.pods);
-        self.kind.replaces_pods()
+        self.replaces_pods()
             && self.kind != RemediationKind::SetMemoryLimit
             && self.before.has_sound_pods()
             && now.is_some_and(|(at, pods)| pods.desired > 0 && !serves_steadily(&pods, at))
@@ -62,7 +62,7 @@ impl WatchedAction {
         let was_only_slow = !all.has_broken_pods
             && all.down_clients.is_empty()
             && earlier().all(ServiceHealth::is_at_most_slow);
-        if !was_only_slow || self.revert.is_some() {
+        if !was_only_slow || !self.put_back.is_empty() {
             return None;
         }
         let was_bearable = earlier().all(|then| then.p95_s.is_some_and(|s| s < BEARABLE_P95_S));

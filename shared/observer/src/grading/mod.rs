@@ -22,6 +22,7 @@ pub use breach::{BreachWatch, FlowNames};
 pub use isolation::IsolationCheck;
 pub use outage::{Outages, serves_steadily};
 pub use revert::ApiHealth;
+pub use rollout::PodChange;
 pub use sample::{HealthSample, ServiceHealth};
 pub use sufferers::Sufferers;
 pub use trigger::WatchedTrigger;
@@ -29,10 +30,10 @@ pub use undoing::left_to_a_person;
 
 use picket_core::action::RemediationKind;
 use picket_core::anomaly::Symptom;
+use picket_core::change::ChangedObject;
 use picket_core::harm::{BUDGET_BURNING, Degree, WORK_UNDONE};
 use picket_core::ids::ServiceId;
 use picket_core::outcome::{Outcome, Receipt};
-use picket_core::revert::Revert;
 use picket_core::severity::has_impact;
 use picket_core::time::Timestamp;
 use rollout::Rollout;
@@ -43,11 +44,17 @@ use std::collections::BTreeSet;
 /// An applied action under observation, with health samples from before and after it.
 #[derive(Clone, Debug, PartialEq)]
 pub struct WatchedAction {
-    /// For a revert that changes pods, the kind of action that has the same effect on them.
+    /// A revert that restarts pods counts as a restart.
     pub kind: RemediationKind,
-    /// For a revert: its target, and those whose failures it should end.
+    pub pod_change: PodChange,
+    /// For a revert or a restore: its workloads, and those whose failures it should end.
     pub revert_for: Option<BTreeSet<ServiceId>>,
-    pub revert: Option<Revert>,
+    /// The objects of a revert or a restore.
+    pub put_back: Vec<ChangedObject>,
+    /// The workloads that a restore writes besides its target. Their pods count as the target's.
+    pub other_workloads: BTreeSet<ServiceId>,
+    /// Whether only some of its workloads served before, which their pods together do not show.
+    pub was_other_down: bool,
     /// What a direct write has set, to notice if another client overwrites it.
     pub written: Option<Receipt>,
     /// The pull request that a person has merged.

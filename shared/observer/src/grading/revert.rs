@@ -1,4 +1,4 @@
-//! Judges the samples after a revert.
+//! Judges the samples after a revert or a restore.
 //!
 //! While a Service or an Ingress is broken, no request reaches the target, so its own telemetry
 //! looks healthy or is silent. The failure shows at its callers and in the cluster's API.
@@ -70,8 +70,8 @@ impl WatchedAction {
         });
         let waited_ms = now.target.at.since_ms(self.effective_at(rollout));
         let can_tell = waited_ms >= FAULT_SHOWS_FOR_MS;
-        let is_mounted = (self.revert.as_ref())
-            .is_some_and(|one| one.object.kind == "ConfigMap" && !one.needs_restart);
+        let mut objects = self.put_back.iter();
+        let is_mounted = !self.replaces_pods() && objects.any(|object| object.kind == "ConfigMap");
         let has_arrived = !is_mounted || waited_ms >= MOUNT_UPDATE_MS + FAULT_SHOWS_FOR_MS;
         // A target that was down, or that no request reached, counted none of those that were lost.
         let was_measured =

@@ -3,9 +3,11 @@
 //! Until they have all taken over, requests also reach old pods, which still suffer from the fault.
 //! Request metrics then say nothing about the action.
 
+use super::sufferers::RECOVERY_MS_MAX;
 use super::{HealthSample, WatchedAction};
-use picket_core::action::RemediationKind;
+use picket_core::action::{Action, RemediationKind};
 use picket_core::anomaly::Symptom;
+use picket_core::effects::Replicas;
 use picket_core::outcome::Outcome;
 use picket_core::pods::WorkloadPods;
 use picket_core::severity::has_impact;
@@ -20,6 +22,40 @@ const PATIENCE_MS_MIN: i64 = 180_000;
 
 /// Pods must run at least this long to count as repaired without telemetry.
 pub(super) const QUIET_MS_MIN: i64 = 60_000;
+
+/// What an action does to pods. Of several effects, the last one counts.
+#[derive(Copy, Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum PodChange {
+    None,
+    Autoscaled,
+    Scaled,
+    Replaced,
+}
+
+impl PodChange {
+    pub fn of(action: &Action) -> Self {
+        let of_part = |part: &Action| {
+            let effects = part.effects();
+            match effects.replicas {
+                _ if effects.replaces_pods => Self::Replaced,
+                Replicas::Exactly { .. } => Self::Scaled,
+                Replicas::Between { .. } | Replicas::EarlierAutoscaler => Self::Autoscaled,
+                Replicas::Same => Self::None,
+            }
+        };
+        action
+            .parts()
+            .iter()
+            .map(of_part)
+            .max()
+            .unwrap_or(Self::None)
+    }
+
+    /// Returns true if the write itself sets off the change.
+    pub const fn is_direct(self) -> bool {
+        matches!(self, Self::Scaled | Self::Replaced)
+    }
+}
 
 /// How far the pods of an action have come.
 #[derive(Copy, Clone, Debug, PartialEq)]
@@ -37,11 +73,11 @@ pub(super) enum Rollout {
 
 impl WatchedAction {
     fn changes_pods(&self) -> bool {
-        self.kind.replaces_pods()
-            || matches!(
-                self.kind,
-                RemediationKind::Scale | RemediationKind::SetReplicaBounds
-            )
+        self.pod_change != PodChange::None
+    }
+
+    pub(super) fn replaces_pods(&self) -> bool {
+        self.pod_change == PodChange::Replaced
     }
 
     /// Returns the readings of the pods that were taken after the action, oldest first.
@@ -61,7 +97,7 @@ impl WatchedAction {
         }
         // Scaling does not repair pods that were broken before.
         let tolerated = match self.pods_before() {
-            Some(before) if !self.kind.replaces_pods() => before.lacking(),
+            Some(before) if !self.replaces_pods() => before.lacking(),
             _ => 0,
         };
         let mut state = Rollout::InProgress {
@@ -70,8 +106,7 @@ impl WatchedAction {
         let (mut most_ready, mut most_desired) = (0, 0);
         for (at, pods) in self.pod_readings() {
             // An autoscaler adds pods only some time after its bounds have changed.
-            let has_grown =
-                self.kind == RemediationKind::SetReplicaBounds && pods.desired > most_desired;
+            let has_grown = self.pod_change == PodChange::Autoscaled && pods.desired > most_desired;
             if has_grown || matches!(state, Rollout::InProgress { .. }) {
                 if !pods.is_rolling_out && pods.lacking() <= tolerated {
                     let ready = pods.ready();
@@ -106,11 +141,16 @@ impl WatchedAction {
     /// same template as the others, so their crashes belong to the fault.
     pub(super) fn grade_crashes(&self) -> Option<Outcome> {
         let is_disturbed = self.after.last().is_some_and(|s| s.is_amid_shared_fault);
-        if is_disturbed || !(self.kind.replaces_pods() || self.is_preventive()) {
+        if is_disturbed || !(self.replaces_pods() || self.is_preventive()) {
             return None;
         }
         let new = self.pod_readings().next_back()?.1.current;
-        let is_new = |at: Option<Timestamp>| at.is_some_and(|at| at > self.applied_at);
+        // Workloads that come back together may crash until those that they need are up.
+        let waits = !self.other_workloads.is_empty() && self.were_pods_broken();
+        let since = self
+            .applied_at
+            .plus_ms(if waits { RECOVERY_MS_MAX } else { 0 });
+        let is_new = |at: Option<Timestamp>| at.is_some_and(|at| at > since);
         let is_oom = is_new(new.oom_killed_at);
         let what = if is_oom {
             "a container was OOMKilled"
@@ -206,8 +246,7 @@ impl WatchedAction {
             return worst;
         }
         let is_unchanged = |(_, pods): &(Timestamp, WorkloadPods)| {
-            pods.ready() == before.ready()
-                && (pods.current.ready == 0 || !self.kind.replaces_pods())
+            pods.ready() == before.ready() && (pods.current.ready == 0 || !self.replaces_pods())
         };
         let until = self.pod_readings().take_while(is_unchanged).last();
         let until = until.map_or(self.applied_at, |(at, _)| at);

@@ -58,7 +58,7 @@ pub struct HealthSample {
     pub usual_start_ms: Option<i64>,
     /// Whether unrelated workloads suffer from a cause that the target is exposed to as well.
     pub is_amid_shared_fault: bool,
-    /// Known only for a revert.
+    /// Known only for a revert or a restore.
     pub api: ApiHealth,
     pub outages: Outages,
 }
@@ -270,7 +270,7 @@ impl WatchedAction {
 
     /// Returns whether pods that the action made ready are not ready any more.
     pub(super) fn has_lost_ready_pods(&self, rollout: Rollout, now: &HealthSample) -> bool {
-        (self.kind.replaces_pods() || self.is_preventive())
+        (self.replaces_pods() || self.is_preventive())
             && !self.were_pods_broken()
             && has_fewer_ready_pods(rollout, now)
     }
@@ -335,8 +335,7 @@ impl WatchedAction {
             Some((ready, sample.request_rate? / f64::from(ready.max(1))))
         };
         let loads = load(&self.before).zip(load(now));
-        !self.kind.replaces_pods()
-            && loads.is_some_and(|(then, now)| now.0 > then.0 && now.1 >= then.1)
+        !self.replaces_pods() && loads.is_some_and(|(then, now)| now.0 > then.0 && now.1 >= then.1)
     }
 }
 

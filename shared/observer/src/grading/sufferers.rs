@@ -45,7 +45,7 @@ impl Sufferers {
 
 impl WatchedAction {
     /// Returns true if a person asked for the action while all measurements were good.
-    pub(super) fn is_request_without_fault(&self) -> bool {
+    pub fn is_request_without_fault(&self) -> bool {
         self.is_requested
             && self.symptoms.is_empty()
             && self.sufferers.as_ref().is_some_and(Sufferers::is_empty)
@@ -175,7 +175,8 @@ impl WatchedAction {
         let waited_ms = waited_ms
             .max(last_down.map(|sample| sample.target.at.since_ms(self.effective_at(rollout))));
         // A revert has more time, and its own limit.
-        if let Some(ms) = waited_ms.filter(|ms| *ms >= RECOVERY_MS_MAX && self.revert.is_none()) {
+        if let Some(ms) = waited_ms.filter(|ms| *ms >= RECOVERY_MS_MAX && self.put_back.is_empty())
+        {
             let why = format!(
                 "the symptoms went on for {} s, so something else ended them",
                 ms / 1000
@@ -195,7 +196,7 @@ impl WatchedAction {
 
     /// Restarted pods that fail, and keep the rollout from ending for minutes, have met the fault too.
     fn doubt_failed_start(&self, effective_at: Timestamp) -> Option<Outcome> {
-        let is_restart = self.kind == RemediationKind::RolloutRestart && self.revert.is_none();
+        let is_restart = self.kind == RemediationKind::RolloutRestart && self.put_back.is_empty();
         let crashed_at = self.after.last()?.pods?.1.current.crashed_at?;
         let rollout_ms = effective_at.since_ms(self.applied_at);
         let why = format!(

@@ -57,8 +57,11 @@ fn watched_rollback(after: Vec<HealthSample>) -> WatchedAction {
     let symptoms = [Symptom::LatencyHigh, Symptom::ErrorRateHigh];
     WatchedAction {
         kind: RemediationKind::Rollback,
+        pod_change: PodChange::Replaced,
         revert_for: None,
-        revert: None,
+        put_back: Vec::new(),
+        other_workloads: BTreeSet::new(),
+        was_other_down: false,
         written: None,
         request_url: None,
         undo: false,
@@ -110,6 +113,7 @@ fn larger_volume_is_watched_until_its_forecast_has_enough_points() {
         let sample = |at| sample_of_target(health(at, 0.1, 0.0, if at < 45 { &[] } else { later }));
         let expansion = WatchedAction {
             kind: RemediationKind::ExpandVolume,
+            pod_change: PodChange::None,
             symptoms: vec![Symptom::DiskFilling],
             ..watched_rollback((15..=now_s).step_by(5).map(sample).collect())
         };

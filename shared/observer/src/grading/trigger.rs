@@ -67,7 +67,7 @@ impl WatchedAction {
                 "{trigger} has ended, but perhaps only because the pods are not ready or report nothing"
             )),
             TriggerState::Ended { is_of_pod } => {
-                let is_replaced = is_of_pod && self.kind.replaces_pods();
+                let is_replaced = is_of_pod && self.replaces_pods();
                 let needed_ms = if is_replaced && !is_over {
                     QUIET_AFTER_POD_MS
                 } else {

@@ -62,7 +62,7 @@ impl WatchedAction {
             Some((at, pods)) => super::serves_steadily(&pods, at),
             None => !self.were_pods_broken(),
         };
-        if !did_pods_serve {
+        if !did_pods_serve || self.was_other_down {
             return Some("the earlier pods were down or kept crashing".to_owned());
         }
         let failed = before.target.error_ratio;

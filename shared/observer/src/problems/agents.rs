@@ -87,8 +87,9 @@ impl AgentIncidents {
         let takes_change_back = |record: &IncidentRecord| {
             let diagnosis = record.diagnosis.as_ref();
             let remedy = diagnosis.and_then(|found| found.verdict.remedy());
-            remedy.is_some_and(|(_, action)| action.remediation.revert().is_some())
-                && has_same_object(record)
+            remedy.is_some_and(|(_, action)| {
+                action.remediation.revert().is_some() || !action.remediation.steps().is_empty()
+            }) && has_same_object(record)
         };
         let has_same_cause = |record: &&IncidentRecord| {
             // A like edit has a repair of its own, so it need not wait for this incident's.

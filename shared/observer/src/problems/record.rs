@@ -57,7 +57,8 @@ fn next_step(problem: &ClusterProblem, suspect: Option<&Suspect>) -> String {
         return problem.next_step.clone();
     };
     match (&suspect.repeated_by, &suspect.way_back) {
-        (Some(_), _) | (None, WayBack::Command(_) | WayBack::ThroughOwner { .. }) => {
+        (Some(_), _)
+        | (None, WayBack::Command(_) | WayBack::ThroughOwner { .. } | WayBack::Restore(_)) => {
             suspect.next_step(problem.since)
         }
         _ => format!("{}. {}", suspect.sentence(problem.since), problem.next_step),

@@ -2,7 +2,6 @@
 //! about it, so the observer lets the agent go first.
 
 use super::{ProblemIncidents, is_crash};
-use picket_core::change::WayBack;
 use picket_core::cluster_problem::{ClusterProblem, Impact};
 use picket_core::incident_record::IncidentRecord;
 use picket_core::pages::{Effort, Quiet, Sign, Situation, Stake, Trouble};
@@ -65,7 +64,7 @@ pub(super) fn trouble_of(
 impl ProblemIncidents {
     fn has_remedy(&self, problem: &ClusterProblem) -> bool {
         let best = self.suspects_of(&problem.workload).first();
-        best.is_some_and(|best| matches!(best.way_back, WayBack::Revert(_) | WayBack::OwnRemedy))
+        best.is_some_and(|best| best.way_back.is_action())
     }
 
     /// Returns true if an agent may open an incident about the problem.

@@ -26,6 +26,18 @@ pub(crate) async fn is_in_cluster<O: VersionedStore>(
     objects: &O,
     receipt: &Receipt,
 ) -> PortResult<bool> {
+    if receipt.steps.is_empty() {
+        return has_object(objects, receipt).await;
+    }
+    for step in &receipt.steps {
+        if !has_object(objects, step).await? {
+            return Ok(false);
+        }
+    }
+    Ok(true)
+}
+
+async fn has_object<O: VersionedStore>(objects: &O, receipt: &Receipt) -> PortResult<bool> {
     let at = receipt.object.to_cluster_object();
     let kind = at.as_ref().and_then(|at| Kind::from_name(&at.kind));
     let Some((at, kind)) = at.zip(kind.filter(|kind| AWAITED.contains(kind))) else {
@@ -147,6 +159,20 @@ pub(crate) mod tests {
         }
     }
 
+    #[tokio::test]
+    async fn waits_for_the_sync_of_every_step() {
+        let objects = crate::InMemoryObjects::default();
+        let mut receipt = committed_receipt(Kind::Service);
+        receipt.steps = [Kind::Service, Kind::Deployment]
+            .map(committed_receipt)
+            .into();
+        for (kind, is_synced) in [("Service", false), ("Deployment", true)] {
+            objects.put(json!({"kind": kind, "spec": {"synced": true},
+                "metadata": {"namespace": "shop", "name": "cart"}}));
+            assert_eq!(is_in_cluster(&objects, &receipt).await, Ok(is_synced));
+        }
+    }
+
     pub(crate) fn committed_receipt(kind: Kind) -> Receipt {
         let mut object = kind.object_ref("shop", "cart");
         object
@@ -159,6 +185,7 @@ pub(crate) mod tests {
             resource_version_before: String::new(),
             resource_version_after: String::new(),
             applied_at: picket_core::time::Timestamp(60_500),
+            steps: Vec::new(),
         }
     }
 

@@ -6,6 +6,7 @@ mod mirror;
 mod operators;
 mod pod_logs;
 mod reduced;
+mod sealing;
 
 use super::guard;
 use super::last_lines::LastLogLines;
@@ -17,7 +18,7 @@ use crate::{ApiObjects, ClusterWatcher, KubernetesReader};
 use mirror::{ClusterMirror, SyncState};
 use operators::OperatorObjects;
 use picket_core::blind_spot::BlindSpot;
-use picket_core::change::{ObjectChange, Suspect};
+use picket_core::change::{NoRestore, ObjectChange, Suspect};
 use picket_core::cluster_problem::{ClusterProblem, FailureSigns};
 use picket_core::ids::{EntryId, ServiceId};
 use picket_core::outcome::Receipt;
@@ -28,8 +29,10 @@ use picket_core::time::{Clock, Timestamp};
 use picket_core::workload_names::WorkloadNames;
 use picket_inventory::activity::{ActivitySource, Occurrence};
 use picket_inventory::published::ObjectSource;
-use picket_inventory::suspects::FailingWorkload;
-use picket_inventory::{History, Inventory, InventoryUpdate, ListedProblem, ProblemTracker};
+use picket_inventory::suspects::{FailingWorkload, Restore};
+use picket_inventory::{
+    History, Inventory, InventoryUpdate, ListedProblem, ProblemTracker, Serving,
+};
 use reduced::{ReducedObjects, WatchedObjects};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicI64, Ordering};
@@ -92,7 +95,7 @@ pub struct WatchingReader {
     unseen_ms: AtomicI64,
     speed: f64,
     problem_state: tokio::sync::Mutex<ProblemState>,
-    _tasks: JoinSet<()>,
+    tasks: JoinSet<()>,
 }
 
 /// Passes changes to a [`WatchingReader`] that opens no watches.
@@ -133,6 +136,14 @@ impl ActivitySource for SharedHistory {
 
     fn config_maps_of(&self, workload: &ServiceId) -> BTreeSet<String> {
         lock_mirror(&self.0).inventory().config_maps_of(workload)
+    }
+
+    fn follow_good_states(
+        &self,
+        workloads: &[(&ServiceId, Serving)],
+        now: Timestamp,
+    ) -> Vec<Result<Restore, NoRestore>> {
+        lock_mirror(&self.0).follow_good_states(workloads, now)
     }
 }
 
@@ -231,7 +242,7 @@ impl WatchingReader {
             unseen_ms: AtomicI64::new(0),
             speed,
             problem_state: tokio::sync::Mutex::default(),
-            _tasks: tasks,
+            tasks,
         }
     }
 
@@ -255,7 +266,7 @@ impl WatchingReader {
                 unseen_ms: AtomicI64::new(0),
                 speed: 1.0,
                 problem_state,
-                _tasks: JoinSet::new(),
+                tasks: JoinSet::new(),
             },
             changes,
         )

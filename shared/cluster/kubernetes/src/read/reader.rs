@@ -301,8 +301,14 @@ fn service_facts(
     let ready = own.iter().filter(|pod| pod.is_ready).count() as u32;
     let entry = stamp::annotation_value(workload, stamp::ACTION_ID)
         .filter(|_| rollout::is_in_progress(workload) && rollout::is_started_by_picket(workload));
+    // The id of a step is that of its plan, which holds the reservation, and a number.
+    let of_plan = |step: &str| reserved.get(&EntryId::from(step.rsplit_once('-')?.0));
     let explained = entry
-        .and_then(|entry| reserved.get(&EntryId::from(entry)))
+        .and_then(|entry| {
+            reserved
+                .get(&EntryId::from(entry))
+                .or_else(|| of_plan(entry))
+        })
         .copied()
         .unwrap_or(0);
     ServiceFacts {

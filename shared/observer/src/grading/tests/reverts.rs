@@ -1,7 +1,6 @@
 //! Tests the grades of reverts, whose target is silent while the fault lasts.
 
 use super::*;
-use picket_core::change::ChangedObject;
 use picket_core::cluster_problem::Impact;
 
 const DOWN: ApiHealth = ApiHealth::Problem(Impact::Down);
@@ -25,16 +24,17 @@ fn with_api(at_s: i64, api: ApiHealth) -> HealthSample {
 
 /// Returns the second of the first grade and the grade.
 fn first_grade(before: HealthSample, after: impl Fn(i64) -> HealthSample) -> (i64, &'static str) {
-    first_grade_of(None, before, after)
+    first_grade_of(Vec::new(), before, after)
 }
 
 fn first_grade_of(
-    revert: Option<Revert>,
+    put_back: Vec<ChangedObject>,
     before: HealthSample,
     after: impl Fn(i64) -> HealthSample,
 ) -> (i64, &'static str) {
     let watch = WatchedAction {
-        revert,
+        put_back,
+        pod_change: PodChange::None,
         kind: RemediationKind::RevertChange,
         revert_for: Some(BTreeSet::new()),
         symptoms: Vec::new(),
@@ -69,20 +69,10 @@ fn late_failures_of_the_fault_are_no_regression() {
 
 #[test]
 fn mounted_config_map_gets_time_to_reach_the_pods() {
-    let revert = Revert {
-        object: ChangedObject {
-            kind: "ConfigMap".into(),
-            namespace: "shop".into(),
-            name: "flags".into(),
-            uid: String::new(),
-        },
-        state: String::new(),
-        fields: Vec::new(),
-        needs_restart: false,
-    };
+    let flags = crate::samples::edit("ConfigMap", "flags", None, Timestamp(0)).object;
     for (fails_until_s, expected) in [(100, "recovered"), (600, "regressed")] {
         let after = |at| with_caller(at, at, if at < fails_until_s { 0.9 } else { 0.0 });
-        let (_, grade) = first_grade_of(Some(revert.clone()), with_caller(0, 0, 0.55), after);
+        let (_, grade) = first_grade_of(vec![flags.clone()], with_caller(0, 0, 0.55), after);
         assert_eq!(grade, expected);
     }
 }

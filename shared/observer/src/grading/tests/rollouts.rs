@@ -57,6 +57,11 @@ fn first_grade(
 ) -> (i64, Outcome) {
     let watch = WatchedAction {
         kind,
+        pod_change: match kind {
+            R::Scale => PodChange::Scaled,
+            R::SetReplicaBounds => PodChange::Autoscaled,
+            _ => PodChange::Replaced,
+        },
         symptoms: vec![symptom],
         before: state(0),
         ..watched_rollback(Vec::new())
@@ -212,4 +217,36 @@ fn without_telemetry_pods_must_outlast_twice_their_earlier_run() {
     assert_eq!(grade(Some(100_000)), (380, "recovered"));
     assert_eq!(grade(Some(1_300_000)), (600, "inconclusive"), "a slow leak");
     assert_eq!(grade(None), (600, "inconclusive"));
+}
+
+#[test]
+fn workloads_of_one_restore_may_crash_until_the_others_are_up() {
+    let down = ApiHealth::Problem(picket_core::cluster_problem::Impact::Down);
+    for (crashes_until_s, expected) in [(60, "recovered"), (600, "no_effect")] {
+        let state = |at_s: i64| {
+            let is_up = at_s > crashes_until_s;
+            let both = PodGroup {
+                restarts: 3,
+                crashed_at: Some(Timestamp(at_s.min(crashes_until_s) * 1000)),
+                ..group(2, if is_up { 2 } else { 1 })
+            };
+            HealthSample {
+                api: if is_up { ApiHealth::Well } else { down },
+                ..sample(without_figures(at_s), pods(both, group(0, 0)))
+            }
+        };
+        let watch = WatchedAction {
+            kind: R::Change,
+            revert_for: Some(BTreeSet::new()),
+            other_workloads: [service("db")].into(),
+            symptoms: vec![Symptom::CrashLoop],
+            before: HealthSample {
+                quiet_needed_ms: Some(0),
+                ..state(0)
+            },
+            ..watched_rollback(Vec::new())
+        };
+        let (at_s, grade) = watch_until_graded(watch, state);
+        assert_eq!((grade.as_str(), at_s > 60), (expected, true), "{grade:?}");
+    }
 }

@@ -105,8 +105,11 @@ impl Scene {
         };
         let watch = WatchedAction {
             kind,
+            pod_change: crate::grading::PodChange::Replaced,
             revert_for: None,
-            revert: None,
+            put_back: Vec::new(),
+            other_workloads: BTreeSet::new(),
+            was_other_down: false,
             written: None,
             request_url: None,
             undo: false,

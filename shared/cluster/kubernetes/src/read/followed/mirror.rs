@@ -9,15 +9,18 @@ use crate::read::namespace::NamespaceObjects;
 use crate::read::reader::{ServiceState, text_at};
 use crate::read::usage::PodInfo;
 use picket_core::blind_spot::BlindSpot;
-use picket_core::change::Suspect;
-use picket_core::ids::{ClusterName, EntryId};
+use picket_core::change::{NoRestore, Suspect};
+use picket_core::ids::{ClusterName, EntryId, ServiceId};
 use picket_core::time::{Clock, Timestamp};
 use picket_core::workload_names::WorkloadNames;
-use picket_inventory::suspects::{FailingWorkload, find_suspects_with_hints};
+use picket_inventory::suspects::{
+    FailingWorkload, Restore, find_restores, find_suspects_with_hints,
+};
 use picket_inventory::{
     FindProblems, History, Inventory, InventoryUpdate, KindAccess, LiveInventory, NamespacedName,
-    Problem,
+    Problem, Serving,
 };
+use picket_sealing::Sealer;
 use serde_json::Value;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -302,6 +305,19 @@ impl ClusterMirror {
 
     pub fn suspects(&self, failing: &FailingWorkload) -> Vec<Suspect> {
         find_suspects_with_hints(&self.view.inventory, failing)
+    }
+
+    pub fn seal_for(&mut self, sealer: Option<Sealer>) {
+        self.view.inventory.history.seal_for(sealer);
+    }
+
+    pub fn follow_good_states(
+        &mut self,
+        workloads: &[(&ServiceId, Serving)],
+        now: Timestamp,
+    ) -> Vec<Result<Restore, NoRestore>> {
+        self.view.inventory.note_serving(workloads, now);
+        find_restores(&self.view.inventory, workloads)
     }
 
     /// Returns the names of the workloads, Services and nodes, or `None` until the cluster was read
