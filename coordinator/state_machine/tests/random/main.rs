@@ -8,6 +8,9 @@ mod autonomy_samples;
 mod commands;
 mod many_leases;
 mod moves;
+#[path = "../../src/tests/plan_samples.rs"]
+#[allow(dead_code, reason = "only the planted faults use all of it")]
+mod plan_samples;
 #[cfg(feature = "planted-faults")]
 mod planted;
 #[path = "../../src/tests/playbook_samples.rs"]

@@ -148,6 +148,15 @@ pub enum Move {
         is_allowed: bool,
         late: bool,
     },
+    Change {
+        workloads: usize,
+        creates: bool,
+        flaw: u8,
+    },
+    TakeStep {
+        how: u8,
+        is_rolled_out: bool,
+    },
 }
 
 /// A step that concerns roles.
@@ -284,6 +293,21 @@ pub fn arbitrary_move_with_roles() -> impl Strategy<Value = Move> {
             late,
         });
     prop_oneof![24 => arbitrary_move(), 6 => roles.prop_map(Move::Role), 2 => holds, 1 => reverts, 1 => requests]
+}
+
+/// Like [`arbitrary_move`], but every second step concerns a general change or its plan.
+pub fn arbitrary_move_with_plans() -> impl Strategy<Value = Move> {
+    let changes =
+        (0usize..4, prop::bool::weighted(0.3), 0u8..5).prop_map(|(workloads, creates, flaw)| {
+            Move::Change {
+                workloads,
+                creates,
+                flaw,
+            }
+        });
+    let steps = (0u8..16, prop::bool::weighted(0.3))
+        .prop_map(|(how, is_rolled_out)| Move::TakeStep { how, is_rolled_out });
+    prop_oneof![5 => arbitrary_move(), 1 => changes, 4 => steps]
 }
 
 /// Returns the steps of one fixed run.

@@ -2,13 +2,14 @@
 //! test for exactly that fault.
 
 mod each_fault;
+mod plan_faults;
 mod role_faults;
 
 use crate::acts::CheckedWorld;
 use crate::commands::*;
 use crate::moves::{
-    Move, arbitrary_move, arbitrary_move_with_roles, insert_pauses_before_posting_facts,
-    seeded_moves,
+    Move, arbitrary_move, arbitrary_move_with_plans, arbitrary_move_with_roles,
+    insert_pauses_before_posting_facts, seeded_moves,
 };
 use crate::steps::*;
 use crate::world::*;
@@ -56,6 +57,25 @@ const FAULTS_OF_ROLES: [Fault; 10] = [
     Fault::AgentPassesAsPerson,
 ];
 
+/// Faults that only the steps for general changes find.
+const FAULTS_OF_PLANS: [Fault; 7] = [
+    Fault::ChangeTrusted,
+    Fault::StepUnattested,
+    Fault::StepRepeated,
+    Fault::PlanOutlastsStop,
+    Fault::HalfPlanSilent,
+    Fault::StepsAtOnce,
+    Fault::UnwrittenStepUndone,
+];
+
+/// The steps from which a run is drawn.
+#[derive(Copy, Clone, Debug)]
+enum Mix {
+    Plain,
+    Roles,
+    Plans,
+}
+
 /// Number of failed actions that opens the circuit breaker, in runs that do not test the breaker.
 const BREAKER_FAILURE_THRESHOLD: u32 = 100;
 
@@ -77,11 +97,11 @@ impl Drop for PlantedFaultGuard {
 
 /// Runs one random sequence of commands, and returns the message of the first failed check.
 /// `breaker_failures` is the number of failed actions that opens the circuit breaker.
-fn play_random_run(seed: u8, breaker_failures: u32, with_roles: bool) -> Result<(), String> {
-    let moves = if with_roles {
-        arbitrary_move_with_roles().boxed()
-    } else {
-        arbitrary_move().boxed()
+fn play_random_run(seed: u8, breaker_failures: u32, mix: Mix) -> Result<(), String> {
+    let moves = match mix {
+        Mix::Plain => arbitrary_move().boxed(),
+        Mix::Roles => arbitrary_move_with_roles().boxed(),
+        Mix::Plans => arbitrary_move_with_plans().boxed(),
     };
     let acts = seeded_moves(seed, moves, 120);
     let run = AssertUnwindSafe(|| {
@@ -111,9 +131,15 @@ fn first_seed_that_finds(fault: Fault) -> Option<(u8, String)> {
     } else {
         BREAKER_FAILURE_THRESHOLD
     };
-    let with_roles = FAULTS_OF_ROLES.contains(&fault);
+    let mix = if FAULTS_OF_ROLES.contains(&fault) {
+        Mix::Roles
+    } else if FAULTS_OF_PLANS.contains(&fault) {
+        Mix::Plans
+    } else {
+        Mix::Plain
+    };
     (0..SEEDS_MAX).find_map(|seed| {
-        let found = play_random_run(seed, failures, with_roles).err();
+        let found = play_random_run(seed, failures, mix).err();
         found.map(|why| (seed, why))
     })
 }
@@ -148,9 +174,9 @@ fn random_runs_pass_without_planted_faults() {
         } else {
             BREAKER_FAILURE_THRESHOLD
         };
-        for with_roles in [false, true] {
-            let result = play_random_run(seed, failures, with_roles);
-            assert_eq!(result, Ok(()), "seed {seed}, with roles: {with_roles}");
+        for mix in [Mix::Plain, Mix::Roles, Mix::Plans] {
+            let result = play_random_run(seed, failures, mix);
+            assert_eq!(result, Ok(()), "seed {seed}, {mix:?}");
         }
     }
 }

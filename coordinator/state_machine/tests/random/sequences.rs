@@ -4,7 +4,8 @@
 
 use super::acts::CheckedWorld;
 use super::moves::{
-    Move, arbitrary_move, arbitrary_move_with_roles, insert_pauses_before_posting_facts,
+    Move, arbitrary_move, arbitrary_move_with_plans, arbitrary_move_with_roles,
+    insert_pauses_before_posting_facts,
 };
 use super::world::*;
 use crate::{Reply, State, apply};
@@ -27,9 +28,9 @@ fn search_config(cases: u32) -> ProptestConfig {
     config
 }
 
-fn search_for_violations(cases: u32) {
+fn search_for_violations(cases: u32, moves: impl Strategy<Value = Move>) {
     let config = search_config(cases);
-    proptest!(config, |(acts in prop::collection::vec(arbitrary_move_with_roles(), 1..150), held in any::<bool>())| {
+    proptest!(config, |(acts in prop::collection::vec(moves, 1..150), held in any::<bool>())| {
         let mut watched = CheckedWorld::new(World::with_settings_and_phase(crate::Settings { lease_through_observing: held, ..demo_settings() }, Phase::Autonomous));
         for act in &insert_pauses_before_posting_facts(acts) {
             watched.step(act);
@@ -40,13 +41,19 @@ fn search_for_violations(cases: u32) {
 
 #[test]
 fn random_commands_preserve_invariants() {
-    search_for_violations(24);
+    search_for_violations(24, arbitrary_move_with_roles());
+}
+
+#[test]
+fn random_plans_preserve_invariants() {
+    search_for_violations(24, arbitrary_move_with_plans());
 }
 
 #[test]
 #[ignore = "needs --thorough"]
 fn random_commands_preserve_invariants_in_many_cases() {
-    search_for_violations(192);
+    search_for_violations(192, arbitrary_move_with_roles());
+    search_for_violations(192, arbitrary_move_with_plans());
 }
 
 proptest! {

@@ -5,6 +5,7 @@ mod checks;
 mod holds;
 mod leases;
 mod operator;
+mod plans;
 mod requested;
 mod restore;
 mod reverts;
@@ -125,6 +126,7 @@ impl CheckedWorld {
         } else {
             self.check_holds(&before);
             self.check_reverts(&before);
+            self.check_changes(&before);
             self.check_budget(&before);
             self.check_undo_uses_fresh_facts(&before);
         }
@@ -189,7 +191,7 @@ impl CheckedWorld {
     }
 
     fn pick_entry(&self, entry: u8) -> EntryId {
-        let entries = self.w.state.entries(4);
+        let entries = self.w.state.all_entries(4);
         if entries.is_empty() {
             "act-none".into()
         } else {
@@ -198,7 +200,7 @@ impl CheckedWorld {
     }
 
     fn entries_in(&self, state: EntryState) -> Vec<LedgerEntry> {
-        let mut entries = self.w.state.entries(0);
+        let mut entries = self.w.state.all_entries(0);
         entries.retain(|entry| entry.state == state);
         entries
     }
@@ -244,6 +246,12 @@ impl CheckedWorld {
             }
             Move::Revert { .. } => self.run_revert_step(act),
             Move::Request { .. } => self.run_request_step(act),
+            Move::Change {
+                workloads,
+                creates,
+                flaw,
+            } => self.offer_change(*workloads, *creates, *flaw),
+            Move::TakeStep { how, is_rolled_out } => self.take_step(*how, *is_rolled_out),
             Move::Role(act) => self.run_role_step(act),
             _ => self.run_operator_step(act),
         }
@@ -279,22 +287,7 @@ impl CheckedWorld {
             }
             Move::Report { entry, how } => {
                 let id = self.pick_entry_in_state(*entry, EntryState::Claimed);
-                let report = match how {
-                    0 => no_effect_report(""),
-                    1 => cannot_tell_report(false),
-                    2 => partial_write_report(true),
-                    3 => cannot_tell_report(true),
-                    _ => applied_report(),
-                };
-                let taken = self.w.report(&id, report.clone()) == Reply::Done;
-                if let Some(claim) = self
-                    .claims
-                    .iter_mut()
-                    .find(|c| c.claim.entry == id)
-                    .filter(|_| taken)
-                {
-                    claim.report = Some(report);
-                }
+                self.report(&id, *how);
             }
             Move::Grade { entry, how } => {
                 let id = self.pick_entry_in_state(*entry, EntryState::Observing);
@@ -307,6 +300,25 @@ impl CheckedWorld {
                 self.w.grade(&id, outcome);
             }
             _ => {}
+        }
+    }
+
+    fn report(&mut self, id: &EntryId, how: u8) {
+        let report = match how {
+            0 => no_effect_report(""),
+            1 => cannot_tell_report(false),
+            2 => partial_write_report(true),
+            3 => cannot_tell_report(true),
+            _ => applied_report(),
+        };
+        let taken = self.w.report(id, report.clone()) == Reply::Done;
+        if let Some(claim) = self
+            .claims
+            .iter_mut()
+            .find(|c| c.claim.entry == *id)
+            .filter(|_| taken)
+        {
+            claim.report = Some(report);
         }
     }
 

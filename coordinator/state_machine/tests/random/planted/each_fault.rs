@@ -229,6 +229,13 @@ fn fault_occurs(fault: Fault) -> bool {
         Fault::StandingForOtherValue => Misuse::Value.succeeds(),
         Fault::StandingForOtherTrigger => Misuse::Trigger.succeeds(),
         Fault::StandingAfterItsEnd => Misuse::Ended.succeeds(),
+        Fault::ChangeTrusted
+        | Fault::StepUnattested
+        | Fault::StepRepeated
+        | Fault::PlanOutlastsStop
+        | Fault::HalfPlanSilent
+        | Fault::StepsAtOnce
+        | Fault::UnwrittenStepUndone => plan_faults::is_found(fault),
         Fault::AssistSurvivesStop => role_faults::assist_outlasts_stop(),
         Fault::OfferOnlyAtProposal => {
             w.trust_reverts(true);
