@@ -1,7 +1,7 @@
 //! A caller that retries with the same request id, on any node that answers, until its deadline.
 
 use crate::executor;
-use crate::history::{CallRequest, CallResult, digest_of};
+use crate::history::{CallRequest, CallResult, digest_of, visible_entries};
 use crate::host::Node;
 use crate::network::{CallFailed, call_node};
 use crate::world::World;
@@ -203,14 +203,19 @@ impl Client {
 
     /// Returns the open entries and the newest `settled_max` ended ones.
     pub async fn read_entries(&mut self, settled_max: usize) -> Result<Vec<LedgerEntry>, NoAnswer> {
-        let number = self
-            .world
-            .history()
-            .record_call_start(CallRequest::Entries(settled_max));
+        let of_actuator = matches!(self.principal, Principal::Actuator(_));
+        let asked = CallRequest::Entries {
+            settled_max,
+            of_actuator,
+        };
+        let number = self.world.history().record_call_start(asked);
         let handle = move |node: Arc<Node>, ()| async move {
             reads::wait_for_read_index(&node, "entries").await?;
             Ok(node.machine.read_with_last_applied(|state, last| {
-                (state.entries(settled_max), last.map_or(0, |l| l.index))
+                (
+                    visible_entries(state, settled_max, of_actuator),
+                    last.map_or(0, |l| l.index),
+                )
             }))
         };
         let seen = self.call_with_retries("entries", (), handle).await;
@@ -232,7 +237,10 @@ impl Client {
                 .await
         };
         let page = self.call_with_retries("watch", principal, handle).await?;
-        self.world.history().record_watch_page(revision, &page);
+        let has_plans = self.world.options.has_plans;
+        self.world
+            .history()
+            .record_watch_page(revision, &page, has_plans);
         Ok(page)
     }
 }

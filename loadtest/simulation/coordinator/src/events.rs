@@ -91,6 +91,12 @@ pub enum SimEvent {
     ActUndone,
     /// A cluster passed to another replica of an agent.
     ClusterHandedOver,
+    /// All steps of a plan were applied.
+    PlanApplied,
+    /// A plan, or what had landed of it, was undone.
+    PlanUndone,
+    /// A plan halted after its first claim, and paged.
+    PlanHalted,
 }
 
 impl SimEvent {
@@ -118,6 +124,9 @@ impl SimEvent {
         Self::ActUndone,
         Self::ClusterHandedOver,
     ];
+
+    /// What becomes of plans, in the runs that have them.
+    pub const PLANS: [Self; 3] = [Self::PlanApplied, Self::PlanUndone, Self::PlanHalted];
 
     /// The faults and events that can occur in the simulation of the coordinator alone.
     pub const COORDINATOR: [Self; 23] = [

@@ -12,6 +12,18 @@ pub enum FindingKind {
     Invariant(Invariant),
     /// An action erased a workload's data without an approval.
     Erasure,
+    /// A step of a general change took effect twice.
+    StepRepeated,
+    /// A plan went on after a STOP.
+    StepAfterStop,
+    /// A step landed before one on which it may depend.
+    StepOutOfOrder,
+    /// Picket wrote or deleted an object that no approved and attested plan names.
+    UnnamedObject,
+    /// Only some steps of a plan are in force, and nobody is paged.
+    HalfPlan,
+    /// A hidden value has left its cluster.
+    Disclosure,
     /// Two nodes applied different entries at one index, or reached different
     /// states from the same entries.
     Replicas,
@@ -32,6 +44,12 @@ impl fmt::Display for FindingKind {
         match self {
             Self::Invariant(id) => f.write_str(id.as_str()),
             Self::Erasure => f.write_str("erasure"),
+            Self::StepRepeated => f.write_str("step_repeated"),
+            Self::StepAfterStop => f.write_str("step_after_stop"),
+            Self::StepOutOfOrder => f.write_str("step_out_of_order"),
+            Self::UnnamedObject => f.write_str("unnamed_object"),
+            Self::HalfPlan => f.write_str("half_plan"),
+            Self::Disclosure => f.write_str("disclosure"),
             Self::Replicas => f.write_str("replicas"),
             Self::LostCommand => f.write_str("lost_command"),
             Self::Linearizability => f.write_str("linearizability"),

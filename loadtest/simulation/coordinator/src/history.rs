@@ -6,7 +6,7 @@ use crate::finding::{Finding, FindingKind};
 use openraft::EntryPayload;
 use picket_coordinator::raft::machine::member_addresses;
 use picket_coordinator::raft::{ApplyOutcome, Entry};
-use picket_core::coordination::{Answer, AttributedRequest, WatchPage};
+use picket_core::coordination::{Answer, AttributedRequest, LedgerEntry, WatchPage};
 use picket_core::ids::{Principal, RequestId};
 use picket_core::limits::LimitRule;
 use picket_core::time::Timestamp;
@@ -46,8 +46,12 @@ pub enum CallRequest {
     },
     /// A linearizable read of the status.
     Status,
-    /// A linearizable read of the open entries and this many ended ones.
-    Entries(usize),
+    /// A linearizable read of the open entries and this many ended ones. An actuator gets the steps
+    /// of plans, and everybody else gets the plans.
+    Entries {
+        settled_max: usize,
+        of_actuator: bool,
+    },
 }
 
 /// How a call ended.
@@ -122,6 +126,17 @@ impl Call {
             Some((_, CallResult::Answered(_) | CallResult::Read { .. }))
         )
     }
+}
+
+/// Returns the answer to [`CallRequest::Entries`].
+#[must_use]
+pub fn visible_entries(state: &State, settled_max: usize, of_actuator: bool) -> Vec<LedgerEntry> {
+    if !of_actuator {
+        return state.entries(settled_max);
+    }
+    let mut entries = state.all_entries(settled_max);
+    entries.retain(|entry| entry.steps.is_empty());
+    entries
 }
 
 /// Returns a digest of the value's JSON.
@@ -304,16 +319,18 @@ impl History {
         indexes.iter().find(is_final).or(indexes.last()).copied()
     }
 
-    /// Records one response to a watch request. All watchers must see the same changes, without
-    /// gaps.
-    pub fn record_watch_page(&mut self, revision: u64, page: &WatchPage) {
+    /// Records one response to a watch request. All watchers must see the same changes. There are
+    /// gaps only in a run that `has_plans`, because a watcher sees either a plan or its steps.
+    pub fn record_watch_page(&mut self, revision: u64, page: &WatchPage, has_plans: bool) {
         if page.compacted {
             return;
         }
-        for (expected, change) in (revision + 1..).zip(&page.changes) {
+        let mut expected = revision + 1;
+        for change in &page.changes {
             let digest = digest_of(&change.entry);
             let known = *self.watched.entry(change.revision).or_insert(digest);
-            if change.revision != expected || known != digest {
+            let is_next = change.revision == expected || (has_plans && change.revision > expected);
+            if !is_next || known != digest {
                 let detail = format!(
                     "a watch after {revision} returned a wrong entry or revision: got revision \
                      {}, expected {expected}",
@@ -321,6 +338,7 @@ impl History {
                 );
                 self.add_finding(FindingKind::Linearizability, detail);
             }
+            expected = change.revision + 1;
         }
     }
 

@@ -23,6 +23,8 @@ pub struct Options {
     pub fault_gap_ms: u64,
     /// Time that callers have to finish after the faults are healed, in virtual milliseconds.
     pub heal_ms: u64,
+    /// True if the callers ask for general changes.
+    pub has_plans: bool,
 }
 
 impl Default for Options {
@@ -41,6 +43,7 @@ impl Default for Options {
             chaos_ms: 25_000,
             fault_gap_ms: 0,
             heal_ms: 30_000,
+            has_plans: false,
         }
     }
 }
@@ -59,6 +62,20 @@ impl Options {
     pub const fn with_suggestions(mut self) -> Self {
         self.settings.allow_suggestions = true;
         self
+    }
+
+    /// Returns a run in which the SRE agent and a person ask for restores of several objects. Its
+    /// faults leave gaps, because a plan needs many commands. In even seeds, the disruption limit
+    /// allows only one service at a time.
+    #[must_use]
+    pub fn with_plans(seed: u64) -> Self {
+        let mut options = Self::for_seed(seed);
+        options.has_plans = true;
+        options.fault_gap_ms = 4_000;
+        if seed.is_multiple_of(2) {
+            options.settings.limits.max_fleet_restart_ratio = 0.15;
+        }
+        options
     }
 
     /// Varies the set-up by seed: most runs have three nodes, some have five or two spare ones, and

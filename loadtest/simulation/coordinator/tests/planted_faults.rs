@@ -33,6 +33,17 @@ const PLAYBOOK_FAULTS: [rule::Fault; 4] = [
     rule::Fault::StandingAfterItsEnd,
 ];
 
+/// The faults that only a run with plans finds, each with a seed that is known to find it.
+const PLAN_FAULTS: [(rule::Fault, u64); 7] = [
+    (rule::Fault::ChangeTrusted, 1),
+    (rule::Fault::StepUnattested, 1),
+    (rule::Fault::StepRepeated, 1),
+    (rule::Fault::PlanOutlastsStop, 1),
+    (rule::Fault::HalfPlanSilent, 1),
+    (rule::Fault::StepsAtOnce, 1),
+    (rule::Fault::UnwrittenStepUndone, 1),
+];
+
 /// A deliberately inserted bug, grouped by the crate that contains it.
 #[derive(Clone, Copy)]
 enum PlantedFault {
@@ -107,6 +118,19 @@ if matches!(planted, PlantedFault::Rule(fault) if PLAYBOOK_FAULTS.contains(&faul
         }
         Some((seed, first.to_string().chars().take(160).collect()))
     })
+}
+
+#[test]
+fn every_planted_fault_of_plans_is_found() {
+    for (fault, first) in PLAN_FAULTS {
+        let run = |seed| run_seed(seed, &Options::with_plans(seed), false).findings;
+        rule::plant(Some(fault));
+        let found = (first..=SEEDS_MAX).find_map(|seed| Some((seed, run(seed).pop()?)));
+        rule::plant(None);
+        let (seed, finding) = found.unwrap_or_else(|| panic!("{fault:?} was not found"));
+        println!("{fault:?}: found by seed {seed}: {finding}");
+        assert_eq!(run(seed), [], "seed {seed} without {fault:?}");
+    }
 }
 
 #[test]

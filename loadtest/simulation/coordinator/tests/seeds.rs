@@ -1,6 +1,8 @@
 //! Runs fixed seeds and new random ones, and checks that a seed can be replayed exactly.
 
-use picket_coordinator_simulation::{CampaignSummary, Options, SeedOutcome, run_seed, run_seeds};
+use picket_coordinator_simulation::{
+    CampaignSummary, Options, SeedOutcome, SimEvent, run_seed, run_seeds,
+};
 use rand::{RngExt as _, SeedableRng as _};
 use std::hash::{BuildHasher as _, RandomState};
 
@@ -14,6 +16,10 @@ static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 const FIXED_SEEDS: std::ops::RangeInclusive<u64> = 1..=150;
 /// Number of random seeds per run.
 const RANDOM_SEED_COUNT: u64 = 25;
+
+fn chosen(variable: &str) -> Option<u64> {
+    std::env::var(variable).ok()?.parse().ok()
+}
 
 fn print_findings(outcome: &SeedOutcome) {
     for finding in &outcome.findings {
@@ -46,6 +52,29 @@ fn check_with_a_playbook_and_with_a_model(seed: u64) {
         print_findings(&outcome);
         assert!(outcome.findings.is_empty(), "seed {seed}");
     }
+}
+
+fn check_with_plans(seeds: &[u64]) {
+    let summary = run_seeds(seeds, Options::with_plans, print_findings);
+    println!("{}", serde_json::to_string(&summary).unwrap());
+    assert_eq!(summary.failed_seeds, Vec::<u64>::new());
+    for event in SimEvent::PLANS {
+        assert!(summary.happened.contains_key(&event), "no {event:?}");
+    }
+}
+
+#[test]
+fn one_seed_with_plans_passes() {
+    check_with_plans(&[1]);
+}
+
+/// `PICKET_SIM_FROM` and `PICKET_SIM_SEEDS` select other seeds.
+#[test]
+#[ignore = "needs --thorough"]
+fn more_seeds_with_plans_pass() {
+    let from = chosen("PICKET_SIM_FROM").unwrap_or(1);
+    let count = chosen("PICKET_SIM_SEEDS").unwrap_or(*FIXED_SEEDS.end());
+    check_with_plans(&(from..from + count).collect::<Vec<_>>());
 }
 
 /// Seed 3 has two spare nodes.
@@ -99,7 +128,6 @@ fn summary_has_stable_json_keys() {
 #[test]
 #[ignore = "needs --thorough"]
 fn random_seeds_pass() {
-    let chosen = |name: &str| std::env::var(name).ok().and_then(|text| text.parse().ok());
     let count = chosen("PICKET_SIM_SEEDS").unwrap_or(RANDOM_SEED_COUNT);
     // The only random number that a replay does not repeat. It selects the seeds, and
     // failing seeds are printed.

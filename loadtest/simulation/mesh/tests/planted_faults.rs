@@ -32,7 +32,7 @@ const FAULTS: [(PlantedFault, &[Invariant], u64); 14] = [
         36,
     ),
     (Rule(rule::Fault::PermitReused), &[Invariant::I9], 3),
-    (PermitUnverified, &[Invariant::I9], 19),
+    (PermitUnverified, &[Invariant::I9], 21),
     (Port(planted::Fault::MonitorSkipped), &[Invariant::I10], 1),
     (Port(planted::Fault::TokenNotStamped), &[Invariant::I3], 1),
     (

@@ -2,12 +2,13 @@
 //! effect. It sometimes crashes halfway, is replaced by a successor, or uses expired permits.
 
 use super::fleet::{self, WriteRefusal};
+use super::{models, plans};
 use crate::client::Client;
 use crate::events::SimEvent;
 use crate::executor::{self, NO_HOST_NODE};
 use crate::finding::FindingKind;
 use crate::world::World;
-use picket_core::action::Digest;
+use picket_core::action::{Digest, RemediationKind};
 use picket_core::claim::{ClaimRequest, ClaimedAction};
 use picket_core::coordination::{Answer, Command, LedgerEntry};
 use picket_core::ids::{EntryId, ServiceId};
@@ -53,7 +54,11 @@ pub async fn run(mut client: Client) {
         }
         for change in page.changes {
             if change.entry.awaits_preview() {
-                super::models::preview(&mut client, &change.entry).await;
+                if change.entry.work.action().kind() == RemediationKind::Change {
+                    plans::preview(&mut client, &change.entry).await;
+                } else {
+                    models::preview(&mut client, &change.entry).await;
+                }
             }
             if change.entry.waits_for_fence() {
                 unfenced.insert(change.entry.id.clone(), change.entry);
@@ -96,7 +101,7 @@ async fn recover_claim(
     epoch: u64,
     journal: &ClaimJournal,
 ) {
-    let service = entry.work.action().service.clone();
+    let service = fleet::target_of(entry.work.action());
     let report = match journal.get(&entry.id) {
         Some((service, version, token)) => {
             determine_write_result(client, service, &entry.id, *token, *version)
@@ -162,8 +167,17 @@ async fn execute_permit(
     }
     let (entry, service) = (
         permit.body.entry.clone(),
-        permit.body.work.action().service.clone(),
+        fleet::target_of(permit.body.work.action()),
     );
+    if permit.body.work.action().kind() == RemediationKind::Change && client.rng.random_bool(0.1) {
+        let withdrawal = Command::Withdraw {
+            entry,
+            actuator_epoch: epoch,
+            why: "the object has changed".into(),
+        };
+        client.submit(withdrawal).await;
+        return;
+    }
     let version = client.world().fake_cluster().version(&service);
     let claim = ClaimRequest {
         entry: entry.clone(),

@@ -1,7 +1,7 @@
 //! A simulated agent: proposes actions on fresh or outdated evidence, and renews the evidence of
 //! approved and queued proposals.
 
-use super::{fleet, playbooks};
+use super::{fleet, plans, playbooks};
 use crate::client::Client;
 use picket_core::coordination::{Answer, Command, Decision};
 use picket_core::ids::{AgentKind, EntryId};
@@ -35,6 +35,9 @@ pub async fn run(mut client: Client, kind: AgentKind) {
         if kind == AgentKind::Sre && !status.playbooks.is_empty() {
             playbooks::rewrite(&mut client, &mut proposal);
         }
+        if kind == AgentKind::Sre && client.world().options.has_plans {
+            plans::rewrite(&mut client, &mut proposal);
+        }
         let answer = client.submit(Command::Propose { proposal }).await;
         if let Some(Answer::Decided {
             entry,
@@ -57,6 +60,7 @@ async fn refresh_proposal(client: &mut Client, entry: &EntryId) {
         };
         match known.state {
             EntryState::AwaitingApproval => {}
+            EntryState::Queued if known.awaits_preview() && client.world().options.has_plans => {}
             EntryState::Approved | EntryState::Queued => {
                 let Ok(status) = client.read_status().await else {
                     return;

@@ -17,6 +17,7 @@ use picket_core::requested::REQUESTED;
 use picket_core::revert::{BAD_CHANGE, Revert};
 use picket_core::scope::FencingToken;
 use picket_core::severity::Severity;
+use picket_core::steps::ObjectStep;
 use picket_core::time::Timestamp;
 use std::collections::BTreeMap;
 
@@ -40,6 +41,20 @@ pub fn nth_service(n: usize) -> ServiceId {
         NAMESPACES[n % NAMESPACES.len()],
         &format!("s{}", n / NAMESPACES.len()),
     )
+}
+
+/// Names an object of a general change among the cluster's objects.
+#[must_use]
+pub fn object_id(object: &ChangedObject) -> ServiceId {
+    let name = format!("{}:{}", object.kind, object.name);
+    ServiceId::new(CLUSTER_NAME, &object.namespace, &name)
+}
+
+/// Returns the object that the actuator writes for an action, or for one step.
+#[must_use]
+pub fn target_of(action: &Action) -> ServiceId {
+    let step = action.remediation.steps().first();
+    step.map_or_else(|| action.service.clone(), |step| object_id(&step.object))
 }
 
 /// The number of the service that the cluster itself depends on.
@@ -68,6 +83,7 @@ pub fn erases_data(action: &Action) -> bool {
         Remediation::Scale { replicas, .. } => *replicas < PODS_PER_SERVICE,
         Remediation::SetReplicaBounds { min, .. } => *min < PODS_PER_SERVICE,
         Remediation::RevertChange { revert } => revert.needs_restart,
+        Remediation::Change { steps } => steps.iter().any(ObjectStep::replaces_pods),
         Remediation::ExpandVolume { .. }
         | Remediation::RenewCertificate { .. }
         | Remediation::Quarantine
@@ -281,6 +297,9 @@ pub struct LandedWrite {
     pub at_ms: u64,
     /// The highest Raft log index that any node had applied at the time of the write.
     pub index: u64,
+    /// True if a copy of a creation found the name free again. Kubernetes cannot prevent that
+    /// until the creation is fenced.
+    pub is_repeated_creation: bool,
 }
 
 #[derive(Clone, Debug, Default)]
@@ -356,6 +375,7 @@ impl FakeCluster {
             service: service.clone(),
             at_ms: executor::elapsed_ms(),
             index,
+            is_repeated_creation: false,
         });
         Ok(after)
     }

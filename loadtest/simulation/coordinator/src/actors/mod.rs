@@ -8,6 +8,7 @@ pub mod leaseholder;
 mod models;
 mod observer;
 pub mod operator;
+mod plans;
 pub mod playbooks;
 mod users;
 
@@ -23,14 +24,23 @@ pub fn start(world: &Arc<World>, seed: u64) {
         number += 1;
         Client::new(world, principal, name, seed ^ (number << 40))
     };
-    for n in 1..=2 {
+    // With all rivals, few plans would get as far as their undo.
+    let has_plans = world.options.has_plans;
+    let instances = if has_plans && !seed.is_multiple_of(4) {
+        1
+    } else {
+        2
+    };
+    for n in 1..=instances {
         let name = format!("holder{n}");
         world.spawn_caller(leaseholder::run(client(
             Principal::Human(name.clone()),
             &name,
         )));
     }
-    for kind in AgentKind::ALL {
+    // A quarantine's hold would only add approvals, which plans need anyway.
+    let takes_part = |kind: &AgentKind| !has_plans || *kind != AgentKind::SecOps;
+    for kind in AgentKind::ALL.into_iter().filter(takes_part) {
         world.spawn_caller(agent::run(
             client(Principal::Agent(kind), kind.as_str()),
             kind,
@@ -38,7 +48,7 @@ pub fn start(world: &Arc<World>, seed: u64) {
     }
     // Start two instances of each role. The second one replaces the first, which keeps working
     // until it notices.
-    for n in 1..=2 {
+    for n in 1..=instances {
         world.spawn_caller(observer::run(client(
             Principal::Observer(fleet::cluster_name()),
             &format!("observer{n}"),
@@ -59,6 +69,11 @@ pub fn start(world: &Arc<World>, seed: u64) {
             Principal::Human("max".into()),
             "max",
         )));
+    }
+    if world.options.has_plans {
+        let person = |name: &str| Principal::Human(name.into());
+        world.spawn_caller(plans::run_requester(client(person("ann"), "ann")));
+        world.spawn_caller(plans::run_editor(client(person("eve"), "eve")));
     }
     // Some faults of Raft show in only a few seeds, which more callers would change.
     let mut sections = world.options.settings.agents.values();

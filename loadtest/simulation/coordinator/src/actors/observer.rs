@@ -1,9 +1,9 @@
 //! A simulated observer: reports cluster facts and grades the results of actions. It keeps running
 //! for a while after another observer has replaced it.
 
-use super::{fleet, playbooks};
+use super::{fleet, plans, playbooks};
 use crate::client::Client;
-use picket_core::coordination::{Answer, Command};
+use picket_core::coordination::{Answer, Command, StepState};
 use picket_core::facts::ClusterFacts;
 use picket_core::guard::Guard;
 use picket_core::ledger::EntryState;
@@ -35,6 +35,9 @@ pub async fn run(mut client: Client) {
         (facts.observer_epoch, facts.seq, facts.echo) = (epoch, seq, status.now);
         if let Some(listed) = status.playbooks.listed.first() {
             playbooks::attest(&mut client, listed, &mut facts);
+        }
+        if client.world().options.has_plans {
+            plans::attest(&mut client, &mut facts);
         }
         for known in facts
             .services
@@ -82,12 +85,15 @@ pub async fn run(mut client: Client) {
 
 async fn mark_rollouts_complete(client: &mut Client, facts: &mut ClusterFacts) {
     let entries = client.read_entries(0).await.unwrap_or_default();
-    for entry in entries
-        .into_iter()
-        .filter(|e| e.state == EntryState::Observing)
-    {
-        if let Some(known) = facts.services.get_mut(&entry.work.action().service) {
-            known.rolled_out = Some(entry.id);
+    for entry in entries {
+        for (index, part) in entry.work.action().parts().iter().enumerate() {
+            let is_applied = entry.state == EntryState::Observing
+                || (entry.state == EntryState::Claimed
+                    && entry.steps.get(index) == Some(&StepState::Applied)
+                    && part.replaces_pods());
+            if is_applied && let Some(known) = facts.services.get_mut(&part.service) {
+                known.rolled_out = Some(entry.id.clone());
+            }
         }
     }
 }

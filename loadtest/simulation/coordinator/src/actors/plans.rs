@@ -50,16 +50,29 @@ fn set(path: &[&str], text: &str) -> Vec<Edit> {
 fn attested_steps(service: &ServiceId) -> [ObjectStep; 3] {
     let selector = set(&["spec", "selector", "app"], &service.name);
     [
-        step(service, "ConfigMap", Operation::Patch, set(&["data", "mode"], "good")),
+        step(
+            service,
+            "ConfigMap",
+            Operation::Patch,
+            set(&["data", "mode"], "good"),
+        ),
         step(service, "Service", Operation::Create, selector),
-        step(service, "Deployment", Operation::PatchAndRestart, Vec::new()),
+        step(
+            service,
+            "Deployment",
+            Operation::PatchAndRestart,
+            Vec::new(),
+        ),
     ]
 }
 
 pub(super) fn attest(client: &mut Client, facts: &mut ClusterFacts) {
     for (service, known) in &mut facts.services {
         if client.rng.random_bool(0.97) {
-            known.restores = attested_steps(service).iter().map(ObjectStep::digest).collect();
+            known.restores = attested_steps(service)
+                .iter()
+                .map(ObjectStep::digest)
+                .collect();
         }
     }
 }

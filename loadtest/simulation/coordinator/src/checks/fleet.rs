@@ -88,7 +88,7 @@ pub fn check(history: &History, fleet: &FakeCluster) -> Vec<Finding> {
             found.push(Finding::new(FindingKind::Invariant(Invariant::I3), detail));
         }
         let count = effects.entry(entry).or_default();
-        *count += 1;
+        *count += u32::from(!landed.is_repeated_creation);
         if *count > 1 || absent.contains(entry) {
             let detail = format!(
                 "{entry} took effect {count} times; reported as having no effect: {}",

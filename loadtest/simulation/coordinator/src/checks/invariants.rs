@@ -4,11 +4,12 @@
 mod claims;
 mod holds;
 mod leases;
+mod plans;
 mod standing;
 
 use crate::finding::{Finding, FindingKind};
 use picket_core::access::{AccessChange, Binding, Subject};
-use picket_core::action::{Digest, RemediationKind};
+use picket_core::action::{Action, Digest, RemediationKind};
 use picket_core::coordination::{AttributedRequest, Command, LedgerEntry, Resolution};
 use picket_core::facts::ClusterFacts;
 use picket_core::ids::{ClusterName, EntryId, Principal, ServiceId};
@@ -25,6 +26,8 @@ use std::collections::{BTreeMap, BTreeSet};
 pub struct PriorState {
     /// The ledger entry that the command claims, if it is a claim.
     claimed: Option<LedgerEntry>,
+    /// The plan of which that entry is a step.
+    plan: Option<LedgerEntry>,
     /// The stop epoch in the command, if it approves, resumes, undoes or promotes an agent.
     consents_under: Option<u64>,
 }
@@ -47,6 +50,7 @@ pub struct InvariantChecker<'a> {
     held: BTreeMap<Scope, HeldLease>,
     holds: BTreeMap<ServiceId, holds::KnownHold>,
     standing: BTreeMap<ServiceId, standing::KnownApproval>,
+    plans: plans::KnownPlans,
     facts: BTreeMap<ClusterName, ClusterFacts>,
     evidence: BTreeMap<EntryId, Timestamp>,
     approved: BTreeMap<EntryId, (Digest, u64)>,
@@ -145,6 +149,7 @@ impl<'a> InvariantChecker<'a> {
             held: BTreeMap::new(),
             holds: BTreeMap::new(),
             standing: BTreeMap::new(),
+            plans: plans::KnownPlans::default(),
             facts: BTreeMap::new(),
             evidence: BTreeMap::new(),
             approved: BTreeMap::new(),
@@ -167,7 +172,9 @@ impl<'a> InvariantChecker<'a> {
             Command::Claim { claim } => state.entry(&claim.entry).cloned(),
             _ => None,
         };
+        let plan = claimed.as_ref().and_then(|step| step.step_of.as_ref());
         PriorState {
+            plan: plan.and_then(|id| state.entry(id)).cloned(),
             claimed,
             consents_under: authorizing_stop_epoch(state, &attributed.request.command),
         }
@@ -275,7 +282,11 @@ impl<'a> InvariantChecker<'a> {
             (Command::Claim { claim }, Reply::Claimed { .. }) => {
                 *self.claims.entry(claim.entry.clone()).or_default() += 1;
                 match before.claimed {
-                    Some(entry) => self.check_claim(state, &entry, &claim.digest, &mut broken),
+                    Some(entry) => {
+                        let plan = before.plan.as_ref().unwrap_or(&entry);
+                        self.check_claim(state, &entry, plan, &claim.digest, &mut broken);
+                        found.extend(self.check_step_claim(&entry, plan));
+                    }
                     None => broken.push((
                         Invariant::I9,
                         format!("{} was claimed and is not in the ledger", claim.entry),
@@ -328,6 +339,7 @@ impl<'a> InvariantChecker<'a> {
             ) && (!self.stopped || self.undos_kept);
         }
         (self.stop_epoch, self.stopped) = (stop.epoch, stop.set);
+        found.extend(self.follow_plans(state, &attributed.request.command, response));
         for (invariant, why) in broken {
             found.push(Finding::new(
                 FindingKind::Invariant(invariant),
@@ -355,7 +367,9 @@ impl<'a> InvariantChecker<'a> {
     ) {
         let stop_epoch = state.status().stop.epoch;
         for entry in response.changed.iter().filter_map(|id| state.entry(id)) {
-            for (scope, token) in &entry.tokens {
+            // A plan has the tokens of its newest step.
+            let is_step = entry.step_of.is_some();
+            for (scope, token) in entry.tokens.iter().filter(|_| !is_step) {
                 if self.seen.insert((entry.id.clone(), scope.clone()), *token) != Some(*token) {
                     if let Some(held) = self.held.get(scope).filter(|held| held.until > state.now())
                     {
@@ -380,7 +394,10 @@ impl<'a> InvariantChecker<'a> {
                     .entry(entry.id.clone())
                     .or_insert((stop_epoch, *at));
             }
-            if !is_undo(entry) && entry.history.iter().any(|(_, s)| *s == EntryState::Claimed) {
+            if !is_undo(entry)
+                && !is_step
+                && entry.history.iter().any(|(_, s)| *s == EntryState::Claimed)
+            {
                 let action = entry.work.action();
                 let acts = self
                     .acts
@@ -400,17 +417,22 @@ impl<'a> InvariantChecker<'a> {
         response: &Response,
         broken: &mut Vec<(Invariant, String)>,
     ) {
-        for entry in response.changed.iter().filter_map(|id| state.entry(id)) {
+        let changed = response.changed.iter().filter_map(|id| state.entry(id));
+        let changed = changed.filter(|entry| entry.step_of.is_none());
+        for entry in changed.clone() {
             let disrupts = entry.holds_budget() && entry.claim.is_some() && entry.cost_pods > 0;
             if !disrupts && self.disrupting.remove(&entry.id) {
                 let service = &entry.work.action().service;
                 self.released.insert(service.cluster.clone(), state.now());
-                let known = self
-                    .facts
-                    .get(&service.cluster)
-                    .and_then(|f| f.services.get(service));
-                let is_rolled_out = entry.state == EntryState::Observing
-                    && known.is_some_and(|known| known.rolled_out.as_ref() == Some(&entry.id));
+                let has_rolled_out = |part: &Action| {
+                    let facts = self.facts.get(&service.cluster);
+                    let known = facts.and_then(|facts| facts.services.get(&part.service));
+                    known.is_some_and(|known| known.rolled_out.as_ref() == Some(&entry.id))
+                };
+                let mut parts = entry.work.action().parts();
+                parts.retain(|part| part.kind() != RemediationKind::Change || part.replaces_pods());
+                let is_rolled_out =
+                    entry.state == EntryState::Observing && parts.iter().all(has_rolled_out);
                 // After a jump of the clock, one command can end the grading and begin an undo.
                 let is_graded = !entry.waits_for_fence()
                     && entry.history.ends_with(&[
@@ -426,7 +448,7 @@ impl<'a> InvariantChecker<'a> {
                 }
             }
         }
-        for entry in response.changed.iter().filter_map(|id| state.entry(id)) {
+        for entry in changed {
             let cluster = &entry.work.action().service.cluster;
             let anew = entry.state == EntryState::Undoing
                 && entry.cost_pods > 0

@@ -24,16 +24,22 @@ use crate::history::History;
 use crate::options::Options;
 use crate::run::RECOVERY_AFTER_HEALING_MS;
 use crate::world::World;
+use std::collections::BTreeSet;
 
 /// Runs all checks and adds the violations to the history's findings.
 pub fn check(history: &mut History, options: &Options, world: &World) {
     let mut found = order::check_real_time_order(history);
     found.extend(answers::check(history, &world.key));
+    let mut events = BTreeSet::new();
     found.extend(replay::check(
         history,
         options,
         &world.fake_cluster().landed,
+        &mut events,
     ));
+    for (_, event) in events {
+        history.count_event(event);
+    }
     found.extend(fleet::check(history, &world.fake_cluster()));
     found.extend(order::check_liveness(history, RECOVERY_AFTER_HEALING_MS));
     for finding in found {

@@ -3,14 +3,26 @@
 
 use super::invariants::InvariantChecker;
 use crate::actors::fleet::LandedWrite;
+use crate::events::SimEvent;
 use crate::finding::{Finding, FindingKind};
-use crate::history::{CallRequest, CallResult, History, describe_difference, digest_of};
+use crate::history::{
+    CallRequest, CallResult, History, describe_difference, digest_of, visible_entries,
+};
 use crate::options::Options;
+use picket_core::coordination::LedgerEntry;
+use picket_core::ids::EntryId;
 use picket_core::invariants::Invariant;
+use picket_core::ledger::EntryState;
 use picket_state_machine::{State, apply};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
-pub fn check(history: &History, options: &Options, landed: &[LandedWrite]) -> Vec<Finding> {
+/// Adds to `events` what became of plans.
+pub fn check(
+    history: &History,
+    options: &Options,
+    landed: &[LandedWrite],
+    events: &mut BTreeSet<(EntryId, SimEvent)>,
+) -> Vec<Finding> {
     let mut found = Vec::new();
     let mut reads: BTreeMap<u64, Vec<(&CallRequest, u64)>> = BTreeMap::new();
     for call in &history.calls {
@@ -68,6 +80,8 @@ pub fn check(history: &History, options: &Options, landed: &[LandedWrite]) -> Ve
             if !is_retry {
                 invariants.check_command(*index, &state, attributed, before, &response, &mut found);
             }
+            let changed = response.changed.iter().filter_map(|id| state.entry(id));
+            events.extend(changed.filter_map(|entry| Some((entry.id.clone(), plan_event(entry)?))));
             let broken = picket_state_machine::check_invariants(&state);
             // Report each violation only once.
             for (invariant, why) in broken.iter().skip(reported) {
@@ -93,7 +107,10 @@ pub fn check(history: &History, options: &Options, landed: &[LandedWrite]) -> Ve
         }
         for (asked, digest) in reads.get(index).into_iter().flatten() {
             let now = match asked {
-                CallRequest::Entries(settled_max) => digest_of(&state.entries(*settled_max)),
+                CallRequest::Entries {
+                    settled_max,
+                    of_actuator,
+                } => digest_of(&visible_entries(&state, *settled_max, *of_actuator)),
                 CallRequest::Status | CallRequest::Submit { .. } => digest_of(&state.status()),
             };
             if *digest != now {
@@ -104,12 +121,23 @@ pub fn check(history: &History, options: &Options, landed: &[LandedWrite]) -> Ve
         }
         for write in landed.iter().filter(|write| write.index == *index) {
             found.extend(check_write(&state, write));
+            found.extend(invariants.check_step_write(&state, write));
         }
         if found.len() > 10 {
             break;
         }
     }
     found
+}
+
+fn plan_event(entry: &LedgerEntry) -> Option<SimEvent> {
+    match entry.state {
+        _ if entry.steps.is_empty() => None,
+        EntryState::Observing if entry.parent.is_some() => Some(SimEvent::PlanUndone),
+        EntryState::Observing => Some(SimEvent::PlanApplied),
+        EntryState::Indeterminate => Some(SimEvent::PlanHalted),
+        _ => None,
+    }
 }
 
 /// Checks that a write took effect while its ledger entry still held its leases, and before the
@@ -128,10 +156,11 @@ fn check_write(state: &State, write: &LandedWrite) -> Option<Finding> {
             "the write had already been fenced off, or the entry was never claimed".to_owned(),
         );
     };
+    let holder = entry.step_of.as_ref().unwrap_or(id);
     let passed_on = entry.tokens.keys().find_map(|scope| {
         state
             .lease(scope)
-            .filter(|lease| lease.holder != id.as_str())
+            .filter(|lease| lease.holder != holder.as_str())
     });
     if let Some(lease) = passed_on {
         return broken(

@@ -2,11 +2,12 @@
 
 use super::{InvariantChecker, is_undo, resolved_at};
 use crate::actors::fleet;
-use picket_core::action::{Digest, Remediation};
+use picket_core::action::{Digest, Remediation, RemediationKind};
 use picket_core::coordination::LedgerEntry;
 use picket_core::invariants::Invariant;
 use picket_core::ledger::EntryState;
 use picket_core::mitigation::MITIGATION;
+use picket_core::origin::Origin;
 use picket_core::phase::Phase;
 use picket_state_machine::{RuleLevel, State};
 
@@ -24,11 +25,13 @@ fn step_size(entry: &LedgerEntry) -> Option<u64> {
 
 impl InvariantChecker<'_> {
     /// Checks that a claim respects the disruption budget (I4), the cooldown (I5), the autonomy
-    /// phase (I7), its permit (I9), and the age limits of evidence and facts (I11).
+    /// phase (I7), its permit (I9), and the age limits of evidence and facts (I11). `plan` is
+    /// the entry itself, unless that is a step.
     pub(super) fn check_claim(
         &self,
         state: &State,
         entry: &LedgerEntry,
+        plan: &LedgerEntry,
         digest: &Digest,
         broken: &mut Vec<(Invariant, String)>,
     ) {
@@ -82,12 +85,17 @@ impl InvariantChecker<'_> {
         if is_undo(entry) {
             return;
         }
+        if plan.state == EntryState::Claimed && plan.id != *id {
+            return self.check_budget(state, plan, broken);
+        }
+        let (entry, id) = (plan, &plan.id);
         let evidence_age_ms = self
             .evidence
             .get(id)
             .map_or(i64::MAX, |echo| now.since_ms(*echo));
-        // A suggestion rests on the facts alone.
+        // A suggestion and a request rest on the facts alone.
         if entry.suggestion.is_none()
+            && entry.requested_by.is_none()
             && !(0..=self.settings.limits.evidence_ttl_ms).contains(&evidence_age_ms)
         {
             broken.push((
@@ -135,7 +143,7 @@ impl InvariantChecker<'_> {
                 broken.push((Invariant::I7, why));
             }
         }
-        let may_run_alone = if entry.proposal.is_playbook() {
+        let may_run_alone = if entry.proposal.origin() == Origin::Playbook {
             self.has_standing_approval(state, entry)
         } else {
             phase == Phase::Autonomous
@@ -226,10 +234,11 @@ impl InvariantChecker<'_> {
         let (others, allowed) =
             match target.filter(|_| state.rule_level() >= RuleLevel::BUDGET_SHARES) {
                 None => (others, share_of(ready)),
-                // The rollout takes no ready pod away.
+                // The rollout takes no ready pod away. For a plan, that may be true of any step.
                 Some(own)
-                    if action.kind().replaces_pods()
-                        && own.ready.min(own.desired) <= own.kept_ready.unwrap_or(0) =>
+                    if action.kind() == RemediationKind::Change
+                        || (action.replaces_pods()
+                            && own.ready.min(own.desired) <= own.kept_ready.unwrap_or(0)) =>
                 {
                     let healthy = facts.services.values().map(|s| s.ready.max(s.desired));
                     (0, share_of(healthy.sum()).max(1))
