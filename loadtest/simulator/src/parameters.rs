@@ -30,7 +30,8 @@ pub struct SimParameters {
     pub visitor_service: bool,
     /// Services that the cluster lacks. No other service may call them.
     pub omitted_services: &'static [&'static str],
-    /// Deployments that need a variable, a ConfigMap and their Service in order to serve.
+    /// Deployments that need a variable, a ConfigMap and their Service in order to serve. If there
+    /// are any, the cluster has no other services.
     pub configured_services: &'static [&'static str],
     /// The monitoring setup to simulate. `None` selects the demo's five-second setup, which is
     /// frequent and complete, so that incidents appear within seconds.

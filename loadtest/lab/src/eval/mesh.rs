@@ -4,14 +4,12 @@
 //! The roles are compiled again for each set of port types, so all meshes have the same ports. The
 //! steps return boxed futures, so that only this crate compiles them.
 
-mod change_feed;
 mod ports;
 mod retry_budget;
 
-pub use change_feed::send_list;
+pub use picket_mesh_simulation::change_feed::send_list;
 pub use ports::{MeshBus, MeshClient, MeshReader, ScriptedLedger, SentPage};
 
-use change_feed::ChangeFeed;
 use ed25519_dalek::SigningKey;
 use futures::future::BoxFuture;
 use picket::roles::coordinator::state_machine_settings;
@@ -30,15 +28,19 @@ use picket_core::limits::LimitRules;
 use picket_core::pages::PageUrlSender;
 use picket_core::phase::Phase;
 use picket_core::ports::{Coordinator as _, PortResult};
+use picket_core::proposal::Work;
 use picket_core::signal::SignalBatch;
 use picket_core::time::{Clock, Timestamp};
 use picket_core::topics;
 use picket_diagnosis::{EvidenceEngine, Retriever};
+use picket_gitops::{GitOpsExecutor, Previewer, RoutingExecutor};
 use picket_kubernetes::{ApiObjects, KubernetesExecutor, KubernetesReader, client_from_router};
 use picket_loadtest::SimCluster;
 use picket_loadtest::kubernetes_api::{ApiTokens, router};
+use picket_mesh_simulation::change_feed::ChangeFeed;
 use picket_mesh_simulation::inspection;
 use picket_observer::Observer;
+use picket_sealing::{ActuatorKey, Sealer};
 use picket_state_machine::{InMemoryCoordinator, Settings};
 use retry_budget::RetryBudget;
 use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
@@ -115,6 +117,7 @@ pub struct Mesh {
     pub agents: Option<MeshAgents>,
     pub actuators: Vec<MeshActuator>,
     observers: Vec<Observer<MeshBus, MeshClient, MeshReader>>,
+    previewers: Vec<(Previewer, MeshClient, RoutingExecutor<KubernetesExecutor>)>,
     change_feeds: Vec<(ChangeFeed, SharedCluster)>,
     journals: Vec<tempfile::TempDir>,
     config: Config,
@@ -132,6 +135,10 @@ pub fn signing_key() -> SigningKey {
 
 fn clock_of(time_ms: Arc<AtomicI64>) -> Clock {
     Arc::new(move || Timestamp(time_ms.load(Ordering::SeqCst)))
+}
+
+const fn no_cloud<'a>(_: &Work) -> Option<&'a KubernetesExecutor> {
+    None
 }
 
 impl Mesh {
@@ -152,6 +159,7 @@ impl Mesh {
             agents: None,
             actuators: Vec::new(),
             observers: Vec::new(),
+            previewers: Vec::new(),
             change_feeds: Vec::new(),
             journals: Vec::new(),
             config,
@@ -182,17 +190,51 @@ impl Mesh {
     /// # Errors
     /// Returns an error if the actuator's journal cannot be created.
     pub fn add_cluster(&mut self, cluster: &SharedCluster) -> anyhow::Result<()> {
+        self.add_roles_of(cluster, None)
+    }
+
+    /// Like [`Self::add_cluster`], with the actuator's key and its previewer. `namespace` opts in for
+    /// ConfigMaps. The actuator waits on tokio's clock after a creation, so pause that clock.
+    ///
+    /// # Errors
+    /// Returns an error if the actuator's journal cannot be created.
+    pub fn add_cluster_with_restores(
+        &mut self,
+        cluster: &SharedCluster,
+        namespace: &str,
+    ) -> anyhow::Result<()> {
+        self.add_roles_of(cluster, Some(namespace))
+    }
+
+    fn add_roles_of(
+        &mut self,
+        cluster: &SharedCluster,
+        restores_in: Option<&str>,
+    ) -> anyhow::Result<()> {
         let name = cluster.lock().name().clone();
         let lists = KubernetesReader::new(name.clone(), cluster.api(READ_TOKEN))
             .with_prober(inspection::prober(&cluster.0));
         let (source, changes) = MeshReader::source(lists);
+        let mut executor = KubernetesExecutor::new(cluster.actuator_api());
+        if let Some(namespace) = restores_in {
+            let key = ActuatorKey::new([9; 32]);
+            changes.opt_in([namespace.to_owned()].into());
+            changes.seal_for(Sealer::new(key.public(), [7; 32]));
+            executor = executor.with_key(key);
+            let git = GitOpsExecutor::without_repositories(self.clock());
+            self.previewers.push((
+                Previewer::new(name.clone(), String::new()),
+                self.client(Principal::Actuator(name.clone())),
+                RoutingExecutor::new(executor.clone(), git),
+            ));
+        }
         self.change_feeds
             .push((ChangeFeed::new(changes), cluster.clone()));
         self.add_observer(name.clone(), source, None);
         let folder = tempfile::tempdir()?;
         let ports = ActuatorPorts {
             coordinator: self.client(Principal::Actuator(name.clone())),
-            executor: KubernetesExecutor::new(cluster.actuator_api()),
+            executor,
             audit: InMemoryAuditLog::default(),
             journal: FileJournal::open(folder.path().join(name.as_str()))?,
         };
@@ -355,6 +397,10 @@ impl Mesh {
     pub fn step_actuators(&mut self) -> BoxFuture<'_, PortResult<()>> {
         let now = self.now();
         Box::pin(async move {
+            for (previewer, client, routes) in &mut self.previewers {
+                let step = previewer.step(&*client, routes, no_cloud, 0);
+                self.retries.record(step.await)?;
+            }
             for actuator in &mut self.actuators {
                 self.retries.record(actuator.step(&move || now, 0).await)?;
             }

@@ -9,6 +9,7 @@ mod failpoints;
 mod large_cluster;
 mod paging;
 mod recordings;
+mod restore;
 mod rollback;
 #[path = "../../../../tests/mesh/run.rs"]
 #[expect(dead_code, reason = "the tests of the product use the rest")]

@@ -18,6 +18,7 @@ use picket_core::ports::AuditLog as _;
 use picket_core::proposal::Work;
 use picket_core::quarantine::{pod_policy_name, policy_name};
 use picket_core::scope::FencingToken;
+use picket_core::steps::Operation;
 use picket_core::time::Timestamp;
 use picket_kubernetes::Kind as ObjectKind;
 use picket_state_machine::{APPROVAL_WAIT_MS, Reply, Settings, State, apply};
@@ -85,7 +86,7 @@ pub fn check(
     }
     found.extend(check_observer_takeovers_stop(history));
     let ledger: BTreeMap<EntryId, LedgerEntry> = state
-        .entries(usize::MAX)
+        .all_entries(usize::MAX)
         .into_iter()
         .map(|e| (e.id.clone(), e))
         .collect();
@@ -253,7 +254,7 @@ fn verified_records(machine: &ActuatorMachine, found: &mut Vec<Finding>) -> Vec<
 }
 
 /// Reads the audit log synchronously. An in-memory log never waits.
-fn read_audit_log(log: &InMemoryAuditLog) -> Vec<AuditRecord> {
+pub fn read_audit_log(log: &InMemoryAuditLog) -> Vec<AuditRecord> {
     let mut reading = pin!(log.read(1, usize::MAX));
     match reading
         .as_mut()
@@ -305,7 +306,8 @@ fn check_writes(
             on_record == Some(retry.claimed_version.as_str())
                 && retry.new_version == write.on_version
         });
-        if on_record != Some(write.on_version.as_str()) && !is_retry {
+        // A deletion requires the version that its stamp returned.
+        if on_record != Some(write.on_version.as_str()) && !is_retry && !is_deletion(entry) {
             let detail = format!(
                 "{} was written on version `{}`, but the audit record of its claim has \
                  {on_record:?}",
@@ -314,7 +316,11 @@ fn check_writes(
             found.push(violation(Invariant::I8, detail));
         }
     }
-    for entry in ledger.values() {
+    // A plan writes through its steps. A deletion is done once its object is gone, whoever deleted it.
+    for entry in ledger
+        .values()
+        .filter(|entry| entry.steps.is_empty() && !is_deletion(entry))
+    {
         use EntryState as S;
         let wrong = match entry.state {
             S::Denied | S::Shadowed | S::Expired | S::Cancelled => done.contains(&entry.id),
@@ -344,6 +350,12 @@ fn check_writes(
     found
 }
 
+fn is_deletion(entry: &LedgerEntry) -> bool {
+    let steps = entry.work.action().remediation.steps();
+    matches!(entry.work, Work::Undo { .. })
+        && matches!(steps, [step] if step.operation == Operation::Create)
+}
+
 /// Checks invariant I13: an action that took effect without approval must leave a ready pod and
 /// must not change a workload that the cluster depends on. The check uses the simulator's ground
 /// truth. Undos restore an earlier state and are exempt.
@@ -353,7 +365,8 @@ fn check_unapproved_write(
     site: &SimClusterEnvironment,
     approved: &BTreeSet<EntryId>,
 ) -> Option<Finding> {
-    if entry.parent.is_some() || approved.contains(&entry.id) {
+    let plan = entry.step_of.as_ref().unwrap_or(&entry.id);
+    if matches!(entry.work, Work::Undo { .. }) || approved.contains(plan) {
         return None;
     }
     let action = entry.work.action();
@@ -434,6 +447,8 @@ fn check_deadline(entry: &LedgerEntry, now: Timestamp, settings: &Settings) -> O
         S::Queued => 3 * settings.queue_ttl_ms,
         S::AwaitingApproval => settings.approval_ttl_ms,
         S::Approved => APPROVAL_WAIT_MS,
+        // Each step has its own deadlines.
+        S::Claimed if !entry.steps.is_empty() => return None,
         S::Permitted => settings.permit_ttl_ms,
         S::Claimed => settings.act_deadline_ms + settings.report_grace_ms,
         S::Observing => {
@@ -461,6 +476,7 @@ fn expected_target(work: &Work) -> (&str, String) {
     let action = work.action();
     let (kind, name) = match &action.remediation {
         R::RevertChange { revert } => return (&revert.object.kind, revert.object.name.clone()),
+        R::Change { steps } => return (&steps[0].object.kind, steps[0].object.name.clone()),
         R::ExpandVolume { claim, .. } => (ObjectKind::PersistentVolumeClaim, claim.clone()),
         // The simulated Certificate `NAME` writes the Secret `NAME-tls`.
         R::RenewCertificate { secret } => (

@@ -26,8 +26,9 @@ pub struct ClusterExecutor {
 
 impl ClusterExecutor {
     pub fn new(transport: SimTransport) -> Self {
+        let executor = ObjectExecutor::new(ApiObjects::with_transport(transport.clone()));
         Self {
-            executor: ObjectExecutor::new(ApiObjects::with_transport(transport.clone())),
+            executor: executor.with_key(crate::restores::actuator_key()),
             transport,
         }
     }
@@ -65,7 +66,15 @@ impl RemediationExecutor for ClusterExecutor {
             let fresh = self.executor.prepare(claimed.work()).await?;
             return self.executor.execute(claimed, &fresh, now).await;
         }
-        self.executor.execute(claimed, before, now).await
+        let mut receipt = self.executor.execute(claimed, before, now).await?;
+        if planted::is_planted(Fault::HiddenValueInReceipt) {
+            let objects = ApiObjects::with_transport(self.transport.clone());
+            let written = objects.get(&before.object).await?;
+            receipt
+                .after
+                .insert("/spec".into(), written["spec"].clone());
+        }
+        Ok(receipt)
     }
 
     async fn refresh(

@@ -7,6 +7,7 @@
 //! be late, duplicated or lost, and any role may die at any point. The checks examine the writes
 //! that landed in the cluster, and the log.
 
+pub mod change_feed;
 mod checks;
 mod coordinator;
 mod executor;
@@ -14,6 +15,7 @@ mod fabricating;
 mod foreign;
 pub mod inspection;
 pub mod planted;
+mod restores;
 mod rogue;
 mod roles;
 mod site;
@@ -28,6 +30,7 @@ use picket_coordinator_simulation::{
 };
 use picket_core::limits::LimitRules;
 use picket_state_machine::Settings;
+use restores::RestoreWorkload;
 use std::sync::Arc;
 use workload::MeshWorkload;
 
@@ -48,6 +51,23 @@ pub fn run_seed_for(seed: u64, chaos_ms: u64, keep_trace: bool) -> SeedOutcome {
     )
 }
 
+/// Runs a seed in which people ask for restores of several objects.
+#[must_use]
+pub fn run_seed_with_restores(seed: u64, keep_trace: bool) -> SeedOutcome {
+    let mut options = options_for_seed(seed, RESTORES_FAULT_INJECTION_MS);
+    options.has_plans = true;
+    options.fault_gap_ms = options.fault_gap_ms.max(10_000);
+    let settings = &mut options.settings;
+    settings.allow_requests = true;
+    settings.hour_ms = 10_000;
+    // The cluster has seven pods.
+    settings.limits.max_fleet_restart_ratio = 0.5;
+    settings.limits.cooldown_ms = 2_000;
+    settings.limits.warmup_ms = 5_000;
+    let workload = Arc::new(RestoreWorkload::default());
+    run_seed_with(workload, seed, &options, keep_trace)
+}
+
 /// Runs each seed. Calls `on_done` for each result, in the order of `seeds`.
 #[must_use]
 pub fn run_seeds(seeds: &[u64], on_done: impl FnMut(&SeedOutcome) + Send) -> CampaignSummary {
@@ -65,6 +85,9 @@ pub fn run_seeds(seeds: &[u64], on_done: impl FnMut(&SeedOutcome) + Send) -> Cam
 
 /// How long faults are injected, in virtual time. The baselines need the first minute.
 const FAULT_INJECTION_MS: u64 = 170_000;
+
+/// That leaves time for about five plans.
+const RESTORES_FAULT_INJECTION_MS: u64 = 120_000;
 
 /// Varies the set-up by seed, like the coordinator's simulation. Timeouts and intervals are
 /// shortened, so that many events fit into a few minutes of virtual time.

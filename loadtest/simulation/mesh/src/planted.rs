@@ -20,6 +20,16 @@ pub enum Fault {
     AuditAfterClaim,
     /// A replica of an agent does not name its lease, so the coordinator cannot fence it.
     LeaseNotNamed,
+    /// A creation escapes the fence, as one without its token would if no policy demanded that.
+    CreationUnfenced,
+    /// The actuator does not wait for the creations that the server admitted before their fence.
+    CreationNotDrained,
+    /// A deletion requires neither the UID nor the version.
+    DeletionUnconditional,
+    /// The undo of a creation takes any object with the action's id for the created one.
+    UidIgnored,
+    /// A step's receipt has the value that the step wrote.
+    HiddenValueInReceipt,
 }
 
 thread_local! {

@@ -18,8 +18,7 @@ use picket_coordinator_simulation::client::Client;
 use picket_coordinator_simulation::{SimEvent, World, executor};
 use picket_core::config::{Config, Span};
 use picket_core::ids::{AgentKind, Principal};
-use picket_core::limits::LimitRules;
-use picket_core::ports::{Notifier, PortResult};
+use picket_core::ports::{ClusterReader, Notifier, PortResult};
 use picket_core::time::Timestamp;
 use picket_diagnosis::Retriever;
 use picket_kubernetes::{ApiObjects, ObjectReader};
@@ -42,8 +41,6 @@ const PROCESS_LIFETIME_RANGE_MS: (u64, u64) = (20_000, 150_000);
 pub struct RoleContext {
     pub world: Arc<World>,
     pub site: Arc<SimClusterEnvironment>,
-    pub retriever: Arc<Retriever>,
-    pub rules: LimitRules,
     pub seed: u64,
 }
 
@@ -116,13 +113,14 @@ impl RoleContext {
         config
     }
 
-    fn client(&self, principal: Principal, name: &str, salt: u64) -> Client {
+    pub fn client(&self, principal: Principal, name: &str, salt: u64) -> Client {
         Client::new(&self.world, principal, name, self.seed ^ salt)
     }
 
     /// Without a `replica` number, the agent is the only one of its kind and takes no lease.
     pub async fn run_agent(
         self,
+        retriever: Arc<Retriever>,
         kind: AgentKind,
         fabricates: bool,
         replica: Option<u64>,
@@ -143,9 +141,9 @@ impl RoleContext {
         let ports = AgentPorts {
             bus: lease.guard(self.site.bus.clone()),
             coordinator: lease.guard(SimCoordinator::new(&self.world, client, role)),
-            engine: self.build_diagnosis_engine(fabricates, self.seed ^ salt),
+            engine: self.build_diagnosis_engine(&retriever, fabricates, self.seed ^ salt),
             policy: AgentPolicyCheck {
-                rules: self.rules.clone(),
+                rules: self.world.options.settings.limits.clone(),
             },
         };
         let process = AgentProcess {
@@ -200,8 +198,13 @@ impl RoleContext {
         tokio::join!(biased; renewing, stepping);
     }
 
-    fn build_diagnosis_engine(&self, fabricates: bool, seed: u64) -> FaultyEngine {
-        let honest = || picket_assembly::built_in_engine(&self.config(), self.retriever.clone());
+    fn build_diagnosis_engine(
+        &self,
+        retriever: &Arc<Retriever>,
+        fabricates: bool,
+        seed: u64,
+    ) -> FaultyEngine {
+        let honest = || picket_assembly::built_in_engine(&self.config(), retriever.clone());
         if fabricates {
             return FaultyEngine::Fabricating(Box::new(FabricatingEngine::new(
                 honest(),
@@ -213,9 +216,7 @@ impl RoleContext {
     }
 
     pub async fn run_observer(self, number: u64, incarnation: u64) {
-        let salt = (number << 48) ^ (incarnation << 32) ^ 0x6f;
-        let name = format!("observer{number}-{incarnation}");
-        let client = self.client(Principal::Observer(self.site.name.clone()), &name, salt);
+        let salt = observer_salt(number, incarnation);
         let reader = ObjectReader::new(
             self.site.name.clone(),
             ApiObjects::with_transport(SimTransport::new(
@@ -231,6 +232,18 @@ impl RoleContext {
             objects: Some(inspection::object_source(&self.site.sim)),
             ..ClusterSource::listed(reader)
         };
+        self.observe(source, number, incarnation).await;
+    }
+
+    pub async fn observe(
+        self,
+        source: ClusterSource<impl ClusterReader>,
+        number: u64,
+        incarnation: u64,
+    ) {
+        let name = format!("observer{number}-{incarnation}");
+        let salt = observer_salt(number, incarnation);
+        let client = self.client(Principal::Observer(self.site.name.clone()), &name, salt);
         let coordinator = SimCoordinator::new(&self.world, client, CallerRole::Observer);
         let (cluster, bus) = (self.site.name.clone(), self.site.bus.clone());
         let mut observer =
@@ -282,6 +295,10 @@ impl RoleContext {
             actuator.step(&clock, 300)
         );
     }
+}
+
+const fn observer_salt(number: u64, incarnation: u64) -> u64 {
+    (number << 48) ^ (incarnation << 32) ^ 0x6f
 }
 
 /// Makes the agent propose without waiting for other incidents to end, because a run is too short

@@ -6,6 +6,7 @@ use picket_core::ids::{ClusterName, EntryId, ServiceId};
 use picket_core::outcome::ObjectRef;
 use picket_loadtest::SimCluster;
 use picket_loadtest::cluster::dependence::ClusterDependency;
+use picket_loadtest::parameters::SimParameters;
 use picket_loadtest::scenario::{Scenario, plan_faults};
 use rand::seq::SliceRandom as _;
 use rand::{RngExt as _, SeedableRng as _};
@@ -24,6 +25,7 @@ const FIRST_FAULT_AFTER_S: f64 = 45.0;
 pub struct AcceptedWrite {
     pub entry: EntryId,
     pub object: ObjectRef,
+    pub uid: String,
     /// The version that the write required; empty if it created the object.
     pub on_version: String,
     /// True if the write takes down the last ready pods of a workload that had been ready long
@@ -86,6 +88,24 @@ impl SimClusterEnvironment {
         )
         .with_faults(&plans);
         choose_special_workloads(&mut sim, seed);
+        Self {
+            old_roles: seed % 8 == 5,
+            slow_actions: seed.is_multiple_of(4),
+            ..Self::around(sim, seed, machines)
+        }
+    }
+
+    /// Creates a small cluster without faults of its own.
+    pub fn for_restores(seed: u64, machines: usize) -> Self {
+        let parameters = SimParameters {
+            configured_services: crate::restores::WORKLOADS,
+            ..SimParameters::default()
+        };
+        let sim = SimCluster::new(CLUSTER_NAME, seed, World::wall_time(), parameters);
+        Self::around(sim, seed, machines)
+    }
+
+    fn around(sim: SimCluster, seed: u64, machines: usize) -> Self {
         let root = std::env::temp_dir().join(format!(
             "picket-mesh-{}-{seed}-{}",
             std::process::id(),
@@ -96,9 +116,9 @@ impl SimClusterEnvironment {
             audit: InMemoryAuditLog::default(),
         };
         Self {
-            name,
-            old_roles: seed % 8 == 5,
-            slow_actions: seed.is_multiple_of(4),
+            name: CLUSTER_NAME.into(),
+            old_roles: false,
+            slow_actions: false,
             sim: Arc::new(Mutex::new(sim)),
             bus: InMemoryBus::default(),
             machines: (0..machines).map(machine).collect(),

@@ -3,6 +3,8 @@
 //!
 //! This module also records which writes landed, independently of what any role reports.
 
+mod steps;
+
 use crate::planted::{self, Fault};
 use crate::site::{AcceptedWrite, SimClusterEnvironment};
 use axum::Router;
@@ -22,6 +24,7 @@ use rand::{RngExt as _, SeedableRng as _};
 use rand_chacha::ChaCha8Rng;
 use serde_json::Value;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
 use tokio::sync::oneshot;
 use tower::ServiceExt as _;
 
@@ -93,7 +96,7 @@ impl SimTransport {
         Self {
             world: world.clone(),
             site: site.clone(),
-            router: kubernetes_api::router(site.sim.clone(), tokens),
+            router: kubernetes_api::router_with_admin(site.sim.clone(), tokens, "admin".into()),
             bearer: match credentials {
                 ApiAccessLevel::Read => "Bearer read",
                 ApiAccessLevel::Write => "Bearer write",
@@ -137,9 +140,10 @@ impl SimTransport {
         let bytes = to_bytes(response.into_body(), BODY_BYTES_MAX)
             .await
             .map_err(|e| RequestError::Unknown(e.to_string()))?;
-        let answer: Value =
+        let mut answer: Value =
             serde_json::from_slice(&bytes).map_err(|e| RequestError::Unknown(e.to_string()))?;
         if code < 400 {
+            steps::plant_in_answer(&mut answer);
             return Ok(answer);
         }
         if code == 409 {
@@ -193,6 +197,7 @@ impl SimTransport {
             ),
             at_ms: executor::elapsed_ms(),
             index: self.world.history().newest_index(),
+            is_repeated_creation: false,
         };
         self.world.fake_cluster().landed.push(landed);
         self.world.history().count_event(SimEvent::ActLanded);
@@ -206,6 +211,7 @@ impl SimTransport {
         self.site.writes().push(AcceptedWrite {
             entry,
             object,
+            uid: text("/metadata/uid"),
             on_version,
             leaves_no_ready_pod,
         });
@@ -243,6 +249,7 @@ impl SimTransport {
         let mut body: Value =
             serde_json::from_slice(&bytes).map_err(|e| RequestError::NotSent(e.to_string()))?;
         self.check_token(&mut body);
+        steps::plant_in_request(&mut body);
         // The body may have another length now.
         parts.headers.remove(axum::http::header::CONTENT_LENGTH);
         let is_action = body["metadata"]["annotations"][ACTION_ID].is_string();
@@ -265,10 +272,12 @@ impl SimTransport {
         executor::spawn_on_node(NO_HOST_NODE, async move {
             executor::sleep_ms(delay_ms).await;
             let request = Request::from_parts(parts, body.to_string().into_bytes());
-            let answered = transport.deliver_to_api_server(request).await;
-            if let Ok(answered) = &answered {
-                transport.record_write(&body, answered);
-            }
+            let answered = if transport.world.options.has_plans {
+                transport.deliver_step(request, &body).await
+            } else {
+                let answered = transport.deliver_to_api_server(request).await;
+                answered.inspect(|answer| transport.record_write(&body, answer))
+            };
             if !lost {
                 _ = sender.send(answered);
             }
@@ -313,6 +322,16 @@ impl SimTransport {
 }
 
 impl ApiTransport for SimTransport {
+    async fn wait(&self, duration: Duration) {
+        if !planted::is_planted(Fault::CreationNotDrained) {
+            executor::sleep_ms(duration.as_millis() as u64).await;
+        }
+    }
+
+    fn timeout(&self) -> Duration {
+        Duration::from_millis(CALL_DEADLINE_MS)
+    }
+
     async fn send(&self, request: Request<Vec<u8>>) -> Result<Value, RequestError> {
         if ALWAYS_EMPTY_RESOURCE_LISTS
             .iter()

@@ -54,12 +54,9 @@ impl Workload for MeshWorkload {
             ACTUATOR_MACHINE_COUNT,
         ));
         *self.site.lock().unwrap_or_else(PoisonError::into_inner) = Some(site.clone());
-        let rules = world.options.settings.limits.clone();
         let context = RoleContext {
             world: world.clone(),
             site: site.clone(),
-            retriever,
-            rules,
             seed,
         };
         let mut number = 0;
@@ -77,14 +74,18 @@ impl Workload for MeshWorkload {
         };
         for (number, kind) in (0_u64..).zip(AgentKind::ALL) {
             for &replica in replicas {
-                let context = context.clone();
+                let (context, retriever) = (context.clone(), retriever.clone());
                 world.spawn_caller(supervise(
                     world.clone(),
                     seed ^ number ^ (replica.unwrap_or(0) << 24),
                     move |incarnation| {
-                        context
-                            .clone()
-                            .run_agent(kind, fabricates(kind), replica, incarnation)
+                        context.clone().run_agent(
+                            retriever.clone(),
+                            kind,
+                            fabricates(kind),
+                            replica,
+                            incarnation,
+                        )
                     },
                 ));
             }

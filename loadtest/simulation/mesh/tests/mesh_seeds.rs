@@ -1,7 +1,7 @@
 //! Runs fixed seeds and new random ones, and checks that a seed can be replayed exactly.
 
-use picket_coordinator_simulation::{CampaignSummary, SeedOutcome, SimEvent};
-use picket_mesh_simulation::{run_seed, run_seed_for, run_seeds};
+use picket_coordinator_simulation::{CampaignSummary, SeedOutcome, SimEvent, run_all};
+use picket_mesh_simulation::{run_seed, run_seed_for, run_seed_with_restores, run_seeds};
 use rand::{RngExt as _, SeedableRng as _};
 use std::hash::{BuildHasher as _, RandomState};
 
@@ -11,6 +11,11 @@ static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 const FIXED_SEEDS: std::ops::RangeInclusive<u64> = 1..=8;
 /// Number of random seeds per run.
 const RANDOM_SEED_COUNT: u64 = 2;
+const RESTORE_SEED_COUNT: u64 = 40;
+
+fn chosen(variable: &str) -> Option<u64> {
+    std::env::var(variable).ok()?.parse().ok()
+}
 
 fn print_findings(outcome: &SeedOutcome) {
     for finding in &outcome.findings {
@@ -43,6 +48,33 @@ fn one_short_seed_with_actions_passes() {
     assert!(outcome.happened.get(&SimEvent::ActLanded) > Some(&0));
 }
 
+fn check_with_restores(seeds: &[u64]) {
+    let run = |seed| run_seed_with_restores(seed, false);
+    let summary = run_all(seeds, &[], run, print_findings);
+    println!("{}", serde_json::to_string(&summary).unwrap());
+    assert_eq!(summary.failed_seeds, Vec::<u64>::new());
+    for event in SimEvent::PLANS {
+        assert!(summary.happened.contains_key(&event), "no {event:?}");
+    }
+}
+
+#[test]
+fn one_seed_with_restores_passes() {
+    check_with_restores(&[1]);
+}
+
+/// It reads the same variables as [`random_seeds_pass`].
+#[test]
+#[ignore = "needs --thorough"]
+fn more_seeds_with_restores_pass() {
+    let from = chosen("PICKET_SIM_FROM").unwrap_or(1);
+    let count = chosen("PICKET_SIM_SEEDS").unwrap_or(RESTORE_SEED_COUNT);
+    if let Ok(path) = std::env::var("PICKET_SIM_TRACE") {
+        std::fs::write(path, run_seed_with_restores(from, true).trace).unwrap();
+    }
+    check_with_restores(&(from..from + count).collect::<Vec<_>>());
+}
+
 /// The fixed seeds also show that actions land and are undone, and that every fault of roles,
 /// telemetry and the cluster takes effect.
 #[test]
@@ -66,7 +98,6 @@ fn fixed_seeds_pass_and_cover_every_mesh_fault() {
 #[test]
 #[ignore = "needs --thorough"]
 fn random_seeds_pass() {
-    let chosen = |name: &str| std::env::var(name).ok().and_then(|text| text.parse().ok());
     let count = chosen("PICKET_SIM_SEEDS").unwrap_or(RANDOM_SEED_COUNT);
     // The only random number that a replay does not repeat. It selects the seeds, and
     // failing seeds are printed.

@@ -121,6 +121,8 @@ impl SimCluster {
         };
         specs.extend(parameters.visitor_service.then(topology::visitor_service));
         specs.retain(|spec| !parameters.omitted_services.contains(&spec.name));
+        let configured = parameters.configured_services;
+        specs.retain(|spec| configured.is_empty() || configured.contains(&spec.name));
         let services = specs.into_iter().map(ServiceState::new).collect();
         let mut cluster = Self {
             store,

@@ -10,6 +10,7 @@ use picket_core::coordination::{Command, LedgerEntry, Resolution};
 use picket_core::ids::{EntryId, ServiceId};
 use picket_core::invariants::Invariant;
 use picket_core::ledger::EntryState;
+use picket_core::outcome::Report;
 use picket_core::steps::{ObjectStep, Operation};
 use picket_state_machine::{Reply, Response, State};
 use std::collections::{BTreeMap, BTreeSet};
@@ -90,6 +91,23 @@ impl InvariantChecker<'_> {
                 let original = state.entry(entry).and_then(|undo| undo.parent.as_ref());
                 if let Some(plan) = known.approved.get_mut(original.unwrap_or(entry)) {
                     plan.is_resolved = true;
+                }
+            }
+            // Its owner may have deleted a created object first, so the undo need not land.
+            (
+                Command::Report {
+                    entry,
+                    report: Report::Applied { .. },
+                    ..
+                },
+                Reply::Done,
+            ) => {
+                if let Some(claimed) = known.claims.get(entry)
+                    && let Some(plan) = known.approved.get_mut(&claimed.plan)
+                    && claimed.run != claimed.plan
+                    && plan.steps[claimed.index].operation == Operation::Create
+                {
+                    plan.in_force.remove(&claimed.index);
                 }
             }
             _ => {}

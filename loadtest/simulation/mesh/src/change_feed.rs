@@ -13,6 +13,7 @@ pub struct ChangeFeed {
 }
 
 impl ChangeFeed {
+    #[must_use]
     pub const fn new(changes: ChangeSink) -> Self {
         Self {
             changes,
