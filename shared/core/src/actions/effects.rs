@@ -11,6 +11,8 @@ use crate::facts::ServiceFacts;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Effects {
     pub undo: Reversibility,
+    /// True if the observer attests that the objects have had the new values.
+    pub has_earlier_values: bool,
     /// True if it starts a rollout.
     pub replaces_pods: bool,
     /// True if it is a remedy for a rollout whose new pods do not start, and need not wait for it.

@@ -4,7 +4,6 @@
 use crate::action::{Action, RemediationKind, Reversibility};
 use crate::effects::{Effects, Isolates, Replicas};
 use crate::facts::{ClusterFacts, ServiceFacts};
-use crate::guard::Guard;
 use crate::ids::ServiceId;
 use crate::invariants::Invariant;
 use crate::manifest::MITIGATION_KINDS;
@@ -381,10 +380,6 @@ pub fn check_target(
             wording.not_managed(service),
         ));
     }
-    if action.kind() == RemediationKind::Change && known.guard == Guard::Picket {
-        let why = wording.never_changes_picket();
-        broken.push(Violation::new(LimitRule::NotAllowed, None, why));
-    }
     let effects = action.effects();
     if known.foreign_rollout && !effects.ends_rollout && disrupts {
         broken.push(Violation::new(
@@ -422,8 +417,11 @@ fn check_replicas(
     let mut broken = Vec::new();
     let pods = known.desired.max(known.total).max(1);
     let most = pods.saturating_mul(SCALE_FACTOR_MAX);
+    // No multiple of zero says how many replicas the workload had.
+    let is_started_again = effects.has_earlier_values && known.desired == 0;
     if let Some((_, max)) = effects.replicas.range()
         && max > most
+        && !is_started_again
     {
         let why = wording.too_many_replicas(service, known.desired, most, max);
         broken.push(Violation::new(LimitRule::ReplicaCeiling, None, why));

@@ -41,6 +41,7 @@ pub(super) fn describe(style: Style<'_>, steps: &[ObjectStep]) -> String {
 
 pub(super) fn effects(service: &ServiceId, steps: &[ObjectStep]) -> Effects {
     let mut effects = Effects {
+        has_earlier_values: true,
         widens_exposure: steps.iter().any(ObjectStep::widens_exposure),
         ..PROPERTIES.effects()
     };

@@ -38,6 +38,7 @@ impl Properties {
     const fn effects(&self) -> Effects {
         Effects {
             undo: self.undo,
+            has_earlier_values: false,
             replaces_pods: self.replaces_pods,
             ends_rollout: false,
             release: Release::Same,

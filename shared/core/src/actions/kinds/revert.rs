@@ -39,6 +39,7 @@ pub(super) const PROPERTIES: Properties = Properties {
 pub(super) fn effects(revert: &Revert) -> Effects {
     let restarts = revert.needs_restart;
     Effects {
+        has_earlier_values: true,
         replaces_pods: restarts,
         ends_rollout: restarts,
         replicas: if revert.is_of_autoscaler() {

@@ -83,10 +83,6 @@ pub fn is_left_to_approver(
     {
         return true;
     }
-    // A restore needs approval, and the workload has had that number of replicas.
-    if rule == LimitRule::ReplicaCeiling && !proposal.action.remediation.steps().is_empty() {
-        return known.is_some_and(|known| known.desired == 0);
-    }
     let is_cheap = match proposal.action.remediation {
         Remediation::RolloutRestart => true,
         Remediation::Scale { replicas, from } => {

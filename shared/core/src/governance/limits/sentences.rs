@@ -134,7 +134,6 @@ messages! {
         current: "a restore never writes a value with `$(`, which can reveal a Secret (`{field}`), \
             so only a person can",
     }
-    never_changes_picket() { current: "a restore never changes Picket itself" }
     unknown_blast_radius(service) {
         current: "the blast radius is unknown: callers of {service} would notice this action, and \
             the cluster has no traces or `picket flows` to show them",

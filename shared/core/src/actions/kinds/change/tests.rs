@@ -158,6 +158,7 @@ fn target_limits_read_the_effects() {
         (in_app("image"), &stuck, None),
         (replicas(8, 7), &stuck, Some(LimitRule::ForeignRollout)),
         (replicas(8, 33), &called, Some(LimitRule::ReplicaCeiling)),
+        (replicas(0, 33), &ServiceFacts::default(), None),
         (replicas(8, 0), &called, Some(LimitRule::ReplicaFloor)),
     ] {
         let facts = ClusterFacts {
