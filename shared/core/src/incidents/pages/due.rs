@@ -125,9 +125,12 @@ impl Told {
 
     /// Returns true if the page is no graver than what the recipient has heard, and no new outage.
     fn covers(&self, page: &ProblemPage) -> bool {
+        page.severity <= self.severity && !self.predates_outage(page)
+    }
+
+    fn predates_outage(&self, page: &ProblemPage) -> bool {
         let heard_until = self.cut_off_at.unwrap_or(self.since);
-        let is_new = |at| is_later_fault(at, heard_until);
-        page.severity <= self.severity && !page.context.cut_off_at.is_some_and(is_new)
+        (page.context.cut_off_at).is_some_and(|at| is_later_fault(at, heard_until))
     }
 
     /// Returns true if it began with this page.
@@ -433,8 +436,9 @@ impl<'a> Book<'a> {
             (None, Some(later)) => page.since < later.since || page.since == told.since,
             (None, None) => page.since <= told.since,
         };
-        let has_same_cause =
-            own.is_some_and(|own| !own.context.causes.is_disjoint(self.causes_of(page)));
+        // A later outage did not cause the recorded page, and may outlast it.
+        let has_same_cause = !told.predates_outage(page)
+            && own.is_some_and(|own| !own.context.causes.is_disjoint(self.causes_of(page)));
 
         let is_same = is_same_workload || was_taken_over || has_same_cause;
         view.is_routed && !is_apart && is_same && began_in_time

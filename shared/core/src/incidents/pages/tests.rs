@@ -465,6 +465,22 @@ fn a_workload_that_is_cut_off_pages_once_beside_its_earlier_fault() {
 }
 
 #[test]
+fn a_later_outage_that_reaches_a_failing_workload_gets_a_page_of_its_own() {
+    for (since, expected) in [(10_000, vec![]), (60_000, vec![StepKind::Send])] {
+        let mut needs = [
+            need(0, "inc-1", 2, 0, false),
+            need(1, "api-1", 2, since, true),
+        ];
+        needs[1].page.context.cut_off_at = Some(Timestamp(since));
+        for need in &mut needs {
+            need.page.context.causes = ["cart".to_owned()].into();
+        }
+        let told = told_of(&needs[0]);
+        assert_eq!(kinds(&needs, "none", Medium::Chat, "", &told), expected);
+    }
+}
+
+#[test]
 fn a_higher_severity_ends_the_mute_of_an_incident_but_not_of_a_service() {
     let muted = need(0, "api-1", 3, 0, true);
     let of_incident = MutedPages::Incident(IncidentRef {
