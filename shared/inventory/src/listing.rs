@@ -4,7 +4,7 @@
 use crate::{Impact, Problem, ProblemReason, ProblemSubject};
 use picket_core::time::Timestamp;
 use serde::Serialize;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// A problem ends when it was not seen for this long. A container that keeps crashing looks healthy
 /// while it runs.
@@ -60,6 +60,12 @@ impl ProblemTracker {
             now.since_ms(listed.last_seen) < UNSEEN_PROBLEM_EXPIRY_MS
         });
         self.first_update = Some(self.first_update.map_or(now, |first| first.min(now)));
+    }
+
+    /// Ends the problems of deleted namespaces at once. One that outlasted an agent's incident
+    /// would page in its place.
+    pub fn end_in(&mut self, deleted: &BTreeSet<String>) {
+        (self.problems).retain(|_, listed| listed.problem.reaches_beyond(deleted));
     }
 
     /// Returns true if a workload with an old problem has lost its route, or its runs now fail in a

@@ -11,6 +11,7 @@ use picket_core::redact::Redacted;
 use picket_core::shorten::shorten_middle;
 use picket_core::time::Timestamp;
 use serde::{Serialize, Serializer};
+use std::collections::BTreeSet;
 use std::fmt;
 
 /// Returns the problems that one agent recognises. The observer calls it, so that problems open
@@ -24,10 +25,7 @@ impl Inventory {
     pub fn problems(&self, finders: &[FindProblems], now: Timestamp) -> Vec<Problem> {
         let mut problems: Vec<_> = finders.iter().flat_map(|find| find(self, now)).collect();
         let deleted = self.history.deleted_namespaces(now);
-        problems.retain(|problem| {
-            let mut subjects = std::iter::once(&problem.workload).chain(&problem.affected);
-            subjects.any(|subject| !deleted.contains(&subject.namespace))
-        });
+        problems.retain(|problem| problem.reaches_beyond(&deleted));
         problems.sort_by(|a, b| {
             (a.impact, a.since, &a.workload).cmp(&(b.impact, b.since, &b.workload))
         });
@@ -66,6 +64,11 @@ pub struct Problem {
 }
 
 impl Problem {
+    pub(crate) fn reaches_beyond(&self, namespaces: &BTreeSet<String>) -> bool {
+        let mut subjects = std::iter::once(&self.workload).chain(&self.affected);
+        subjects.any(|subject| !namespaces.contains(&subject.namespace))
+    }
+
     #[must_use]
     pub fn new(
         workload: ProblemSubject,

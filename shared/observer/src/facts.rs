@@ -77,6 +77,8 @@ impl<B: Bus, C: Coordinator, R: ClusterReader> Observer<B, C, R> {
         let deleted = self.reader.deleted_namespaces(now);
         for namespace in deleted.difference(&self.deleted_namespaces) {
             tracing::info!(%namespace, "Ignoring the workloads of a deleted namespace");
+            // Its pages must end before the agents end their incidents.
+            self.problems_at = None;
         }
         read.retain(|(id, ..)| !deleted.contains(&id.namespace));
         self.deleted_namespaces = deleted;

@@ -28,3 +28,16 @@ fn marks_preexisting_problems() {
     }
     assert!(listing.current_problems().is_empty());
 }
+
+#[test]
+fn problem_ends_at_once_with_its_namespace() {
+    let mut cluster = TestCluster::new();
+    cluster.add_deployment("api", &[crashing_pod_status("api")]);
+    let own = cluster.problems()[0].workload.namespace.clone();
+    let mut listing = ProblemTracker::default();
+    listing.update(cluster.problems(), NOW);
+    for (deleted, left) in [("other".to_owned(), 1), (own, 0)] {
+        listing.end_in(&[deleted].into());
+        assert_eq!(listing.current_problems().len(), left);
+    }
+}

@@ -395,6 +395,7 @@ impl ClusterReader for WatchingReader {
         let found = lock_mirror(&self.mirror).problems(now)?;
         let mut problem_state = self.problem_state.lock().await;
         problem_state.listing.update(found, now);
+        problem_state.listing.end_in(&self.deleted_namespaces(now));
         if self.lists.quotes_output {
             problem_state
                 .refresh_last_log_lines(self.lists.objects())
