@@ -175,7 +175,7 @@ async fn one_approval_restores_several_objects_and_an_undo_takes_them_back() {
         picket.step().await;
     }
     let ledger = picket.ledger().await;
-    assert!(ledger[1].is_applied(), "{:?}", ledger[1]);
+    assert!(ledger[1].was_applied(), "{:?}", ledger[1]);
     assert_eq!(picket.objects(), broken);
 
     let state = picket.mesh.coordinator.clone_state();
