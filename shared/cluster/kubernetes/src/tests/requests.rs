@@ -217,6 +217,7 @@ async fn every_request_is_documented_and_the_roles_grant_exactly_these() {
     let reader = WatchingReader::new(cluster.reader()).with_problem_finders(vec![|_, _| {
         vec![crate::read::last_lines::crash_of_pod("broken")]
     }]);
+    let reader = reader.with_key_from("");
     let target = ServiceId::new("east", "shop", "cart");
     reader
         .read(&BTreeMap::new(), &BTreeSet::from([target]))
