@@ -46,6 +46,15 @@ fn edited_objects(steps: &[ObjectStep]) -> BTreeSet<&ChangedObject> {
     editing.map(|step| &step.object).collect()
 }
 
+/// Returns true if the steps disagree about the present value of a field.
+pub(crate) fn sees_other_value(step: &ObjectStep, other: &ObjectStep) -> bool {
+    step.order() == other.order()
+        && step.edits.iter().any(|own| {
+            let mut edits = other.edits.iter();
+            edits.any(|edit| edit.path == own.path && edit.from != own.from)
+        })
+}
+
 /// Returns true for a step that starts new pods because it has edits, as that of a pod template.
 pub(crate) fn edits_and_replaces_pods(step: &ObjectStep) -> bool {
     !step.edits.is_empty() && step.replaces_pods()

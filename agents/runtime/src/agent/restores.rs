@@ -4,10 +4,10 @@
 use super::Agent;
 use crate::IncidentCase;
 use crate::cluster::ClusterView;
-use crate::restores::{covers, is_restore, join, overlaps, restore_of};
+use crate::restores::{covers, is_restore, join, overlaps, restore_of, sees_other_value};
 use crate::suspects::{is_release, keys_of_change};
 use picket_core::action::{Action, RemediationKind};
-use picket_core::change::{Suspect, WayBack};
+use picket_core::change::{NoRestore, Suspect, WayBack};
 use picket_core::cluster_problem::SuspectedFailure;
 use picket_core::coordination::LedgerEntry;
 use picket_core::diagnosis::Diagnosis;
@@ -218,8 +218,8 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine> Agent<B
         open.filter(follows).collect()
     }
 
-    /// Returns the restores that wait for an approval which would be of no use: the observer no
-    /// longer attests a step, or suspects only other changes.
+    /// Returns the restores that wait for an approval which would be of no use: a step is no longer
+    /// attested or needed, its object has changed again, or only other changes are suspected.
     pub(super) fn outdated_plans(&self, cluster: &ClusterName, view: &ClusterView) -> Vec<EntryId> {
         let Some(facts) = view.facts() else {
             return Vec::new();
@@ -231,8 +231,16 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine> Agent<B
             let attested: BTreeSet<_> = near.flat_map(|(_, known)| &known.restores).collect();
             let cases = self.cases_of_plan(&plan.id).into_iter();
             let suspects: Vec<_> = cases.flat_map(IncidentCase::current_suspects).collect();
-            let mut steps = action.remediation.steps().iter();
-            steps.any(|step| !attested.contains(&step.digest()))
+            // An attestation lingers for minutes, and a step that fails would halt the others.
+            let is_stale = |step: &ObjectStep| {
+                let known = step.workload(cluster).and_then(|it| view.readings(&it));
+                let mut newer = suspects.iter().flat_map(|it| it.restore_steps());
+                !attested.contains(&step.digest())
+                    || (!step.edits.is_empty()
+                        && known.is_some_and(|it| it.no_restore == Some(NoRestore::AlreadyThere)))
+                    || newer.any(|newer| sees_other_value(step, newer))
+            };
+            action.remediation.steps().iter().any(is_stale)
                 || !(suspects.is_empty() || suspects.iter().any(|it| covers(action, it)))
         };
         // The merge of a pull request ends the attestation too.

@@ -1,6 +1,7 @@
 //! The observer knows the last good state.
 
 use super::*;
+use picket_core::change::NoRestore;
 use picket_core::coordination::StepState;
 use picket_core::manifest::MITIGATION_KINDS;
 use picket_core::mitigation::MITIGATION;
@@ -231,12 +232,26 @@ async fn a_plan_outlasts_a_restart_and_its_first_case() {
 }
 
 #[tokio::test]
-async fn a_plan_loses_the_step_that_a_person_has_taken() {
-    let mut mesh = Mesh::after_change_of(&databases(3)).await;
-    mesh.report_restorable("db02", &healthy()).await;
-    mesh.wait_until(120).await;
-    assert_eq!(mesh.coordinator.entry("act-0").state, EntryState::Cancelled);
-    assert_eq!(mesh.plan_sizes(), [3, 2]);
+async fn a_plan_with_a_stale_step_is_replaced() {
+    let mut put_back = healthy();
+    put_back.no_restore = Some(NoRestore::AlreadyThere);
+    let mut changed_again = part("db02");
+    let suspect = &mut changed_again.failure.as_mut().unwrap().suspects[0];
+    suspect.same_as_restore[0].edits[0].from = FieldValue::Json("\"None\"".into());
+    let newer = suspect.same_as_restore[0].digest();
+    let older = template_step("db02").digest();
+    for (readings, attested, steps) in [
+        (healthy(), vec![], 2),
+        (put_back, vec![older.clone()], 2),
+        (changed_again, vec![older, newer], 3),
+    ] {
+        let mut mesh = Mesh::after_change_of(&databases(3)).await;
+        mesh.facts.restores = attested.into_iter().collect();
+        mesh.report_workload(shop("db02"), &readings).await;
+        mesh.wait_until(120).await;
+        assert_eq!(mesh.coordinator.entry("act-0").state, EntryState::Cancelled);
+        assert_eq!(mesh.plan_sizes(), [3, steps]);
+    }
 }
 
 #[tokio::test]
