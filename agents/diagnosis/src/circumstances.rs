@@ -193,6 +193,8 @@ pub(crate) fn details_for_approver(action: &Action, context: &DiagnosisContext) 
             }
             tool.revert_warning(action, Some(&fields))
         }
+        // Its preview has this warning, for every object.
+        Remediation::Change { .. } if matches!(tool, ManagingTool::Helm { .. }) => None,
         _ => tool.revert_warning(action, None),
     });
     Details {

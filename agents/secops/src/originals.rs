@@ -94,6 +94,7 @@ static CHART: LazyLock<ClusterObjects> = LazyLock::new(|| {
     let mut manifests = Manifests::in_namespaces(&[]);
     for text in [
         include_str!("../../../deploy/helm/picket/manifests/rbac.yaml"),
+        include_str!("../../../deploy/helm/picket/manifests/changer.yaml"),
         include_str!("../../../deploy/helm/picket/manifests/quarantine.yaml"),
         include_str!("../../../deploy/helm/picket/manifests/config-maps.yaml"),
         TEMPLATE_ROLES,
