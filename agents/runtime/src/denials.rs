@@ -150,6 +150,8 @@ mod tests {
             kind,
             cause,
             at: Timestamp(100),
+            shown: "first".into(),
+            steps: Vec::new(),
         };
         let denials = DenialHistory([denial].into());
         let restart = action(Remediation::RolloutRestart);
