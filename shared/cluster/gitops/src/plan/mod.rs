@@ -39,7 +39,7 @@ use picket_core::outcome::{GIT_KIND_PREFIX, ObjectRef, Receipt};
 use picket_core::ports::TargetSnapshot;
 use picket_core::proposal::Work;
 use picket_core::quantity;
-use picket_core::quarantine::{PodSelector, lifted_policy_spec, policy_name};
+use picket_core::quarantine::{PodSelector, lifted_policy_spec};
 use picket_core::steps::Operation;
 use picket_sealing::ActuatorKey;
 use search::{Search, object_in};
