@@ -54,7 +54,7 @@ const FAULTS: [(PlantedFault, &[Invariant], u64); 14] = [
     (Rule(rule::Fault::CooldownFromClaim), &[Invariant::I5], 14),
     (Rule(rule::Fault::FactsAgedByArrival), &[Invariant::I11], 42),
     (Port(planted::Fault::AuditAfterClaim), &[Invariant::I8], 1),
-    (Rule(rule::Fault::GuardIgnored), &[Invariant::I13], 8),
+    (Rule(rule::Fault::GuardIgnored), &[Invariant::I13], 11),
     (Port(planted::Fault::LeaseNotNamed), &[Invariant::I1], 2),
 ];
 

@@ -27,7 +27,7 @@ pub fn check(history: &History, options: &Options, site: &SimClusterEnvironment)
             state.set_members(members.clone());
         }
         if let Some((attributed, at)) = &applied.attributed {
-            apply(&mut state, attributed, *at);
+            _ = apply(&mut state, attributed, *at);
             if discloses(&format!("{attributed:?}")) {
                 let detail = format!("entry {index} of the log has a hidden value");
                 found.push(Finding::new(FindingKind::Disclosure, detail));
