@@ -213,7 +213,9 @@ fn update_original_action_from_undo(
     {
         return;
     }
+    let left = plan::unknown_step(state, parent).filter(|_| at == EntryState::Observing);
     let event = match at {
+        EntryState::Observing if left.is_some() => LedgerEvent::ChildEndedOtherwise,
         EntryState::Observing => LedgerEvent::ChildApplied,
         EntryState::Denied
         | EntryState::Expired
@@ -223,7 +225,10 @@ fn update_original_action_from_undo(
         _ => return,
     };
     // State Undoing accepts both events. If that changes, `transition` counts a violation.
-    let _ = transition(state, parent, event);
+    let _ = transition_with(state, parent, event, |original| {
+        let reason = left.map(|why| Violation::new(LimitRule::NotPossible, None, why));
+        original.view.violations.extend(reason);
+    });
 }
 
 /// Sets the time at which the entry times out in its current state.
@@ -351,8 +356,9 @@ fn update_completed_action_from_undo(
     at: EntryState,
 ) {
     use EntryState as S;
+    let left = plan::unknown_step(state, id);
     let pages = match at {
-        S::Observing => false,
+        S::Observing => left.is_some(),
         S::Denied | S::Expired | S::Cancelled | S::Failed | S::Indeterminate => true,
         _ => return,
     };
@@ -365,7 +371,8 @@ fn update_completed_action_from_undo(
         .and_then(|child| match &child.view.report {
             Some(Report::CannotTell { why, .. }) => Some(why.into()),
             _ => child.view.message_why_not_done(),
-        });
+        })
+        .or(left);
     let wording = state.wording();
     let Some(entry) = state.entries.get_mut(id) else {
         return;

@@ -12,6 +12,7 @@ use crate::planted::{Fault, is_planted};
 use crate::state::State;
 use crate::{change, facts, ledger, obstacles, permitted};
 use ending::Ending;
+pub(crate) use ending::unknown_step;
 use picket_core::action::Action;
 use picket_core::coordination::{LedgerEntry, StepState};
 use picket_core::ids::{EntryId, ServiceId};
@@ -123,6 +124,13 @@ pub(crate) fn without_undone_steps(plan: &Entry, mut receipt: Receipt) -> Receip
         receipt.steps = left.collect();
     }
     receipt
+}
+
+/// Returns true for a plan of which an undo has taken back all that it can.
+pub(crate) fn is_undone(plan: &Entry) -> bool {
+    let mut landed =
+        due_steps(plan).filter(|(_, step)| receipt_of(plan.view.step_receipts(), step).is_some());
+    plan.is_plan() && landed.all(|(at, _)| plan.view.steps[at] == StepState::Undone)
 }
 
 /// Draws the conclusions from the steps that have ended, and permits the next ones.

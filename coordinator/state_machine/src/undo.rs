@@ -20,7 +20,7 @@ pub(crate) fn check_can_undo(state: &State, id: &EntryId) -> Result<(), Violatio
         return Err(authority::unknown_entry_violation(state, id));
     };
     let no = |rule, why: Message| Err(Violation::new(rule, None, why));
-    if entry.undo_receipt().is_none() {
+    if entry.undo_receipt().is_none() || plan::is_undone(entry) {
         let kind = entry.view.work.action().kind();
         return no(
             LimitRule::NotAllowed,

@@ -8,7 +8,7 @@ use crate::{ledger, obstacles, undo};
 use picket_core::coordination::StepState;
 use picket_core::ids::EntryId;
 use picket_core::ledger::LedgerEvent;
-use picket_core::limits::{LimitRule, Violation};
+use picket_core::limits::{LimitRule, Message, Violation};
 use picket_core::outcome::{Receipt, Report};
 use picket_core::steps::Operation;
 
@@ -72,6 +72,14 @@ fn describe(plan: &Entry, cause: &str) -> String {
         }
     }
     text
+}
+
+/// Names a step that may have landed without a receipt. An undo leaves it, so the plan still pages.
+pub(crate) fn unknown_step(state: &State, id: &EntryId) -> Option<Message> {
+    let plan = state.entries.get(id).filter(|entry| entry.is_plan())?;
+    let (_, step) = due_steps(plan).find(|(at, _)| plan.view.steps[*at] == StepState::Unknown)?;
+    let (kind, name) = (&step.object.kind, &step.object.name);
+    Some(format!("Picket may have changed {kind} {name}, and has not undone that: check it").into())
 }
 
 /// Returns true if what has landed may be repairing a fault already. A ConfigMap's new content

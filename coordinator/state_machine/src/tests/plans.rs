@@ -202,6 +202,26 @@ fn unknown_step_halts_and_keeps_the_lease_until_it_is_fenced() {
 }
 
 #[test]
+fn undo_that_leaves_an_unknown_step_pages_again() {
+    for (is_kept_first, expected) in [(false, S::UndoFailed), (true, S::Settled)] {
+        let (mut w, plan) = after_first_step();
+        w.take_step(&plan, cannot_tell_report(true));
+        if is_kept_first {
+            w.resolve(&plan, Resolution::Settled);
+            w.advance_and_post_facts();
+            w.undo(&plan);
+        } else {
+            w.resolve_by_undo(&plan);
+        }
+        assert_eq!(w.apply_steps(&undo_of(&w, &plan)), ["settings"]);
+        let entry = w.entry(&plan);
+        assert_eq!((entry.state, entry.paging), (expected, true));
+        w.assert_reason(&plan, "Deployment s1");
+        assert_refusal(w.resolve_by_undo(&plan), L::NotAllowed);
+    }
+}
+
+#[test]
 fn stop_demotion_and_freeze_halt_a_plan_for_good() {
     type Interruption = fn(&mut World);
     let cases: [(Interruption, &str); 4] = [
