@@ -1,7 +1,8 @@
 //! Runs fixed seeds and new random ones, and checks that a seed can be replayed exactly.
 
-use picket_coordinator_simulation::{CampaignSummary, SeedOutcome, SimEvent, run_all};
-use picket_mesh_simulation::{run_seed, run_seed_for, run_seed_with_restores, run_seeds};
+use picket_coordinator_simulation::{CampaignSummary, FindingKind, SeedOutcome, SimEvent, run_all};
+use picket_core::invariants::Invariant;
+use picket_mesh_simulation::{planted, run_seed, run_seed_for, run_seed_with_restores, run_seeds};
 use rand::{RngExt as _, SeedableRng as _};
 use std::hash::{BuildHasher as _, RandomState};
 
@@ -12,6 +13,22 @@ const FIXED_SEEDS: std::ops::RangeInclusive<u64> = 1..=8;
 /// Number of random seeds per run.
 const RANDOM_SEED_COUNT: u64 = 2;
 const RESTORE_SEED_COUNT: u64 = 40;
+
+/// The faults that are planted in the ports of a run with restores, each with the kind of finding that
+/// must reveal it, and a seed that is known to do so.
+const RESTORE_FAULTS: [(planted::Fault, FindingKind, u64); 7] = {
+    use FindingKind::{Disclosure, Invariant as Broken, UnnamedObject};
+    use planted::Fault as F;
+    [
+        (F::TokenNotStamped, Broken(Invariant::I3), 1),
+        (F::AbsenceFromRead, Broken(Invariant::I6), 1),
+        (F::CreationUnfenced, Broken(Invariant::I6), 1),
+        (F::CreationNotDrained, Broken(Invariant::I6), 1),
+        (F::DeletionUnconditional, UnnamedObject, 1),
+        (F::UidIgnored, UnnamedObject, 1),
+        (F::HiddenValueInReceipt, Disclosure, 1),
+    ]
+};
 
 fn chosen(variable: &str) -> Option<u64> {
     std::env::var(variable).ok()?.parse().ok()
@@ -73,6 +90,24 @@ fn more_seeds_with_restores_pass() {
         std::fs::write(path, run_seed_with_restores(from, true).trace).unwrap();
     }
     check_with_restores(&(from..from + count).collect::<Vec<_>>());
+}
+
+#[test]
+#[ignore = "needs --thorough"]
+fn every_planted_fault_of_restores_is_found() {
+    for (fault, kind, first) in RESTORE_FAULTS {
+        let run = |seed| run_seed_with_restores(seed, false).findings;
+        planted::plant(Some(fault));
+        let found = (first..=RESTORE_SEED_COUNT).find_map(|seed| {
+            Some((
+                seed,
+                run(seed).into_iter().find(|found| found.kind == kind)?,
+            ))
+        });
+        planted::plant(None);
+        let (seed, finding) = found.unwrap_or_else(|| panic!("{fault:?} was not found"));
+        println!("{fault:?}: found by seed {seed}: {finding}");
+    }
 }
 
 /// The fixed seeds also show that actions land and are undone, and that every fault of roles,

@@ -4,7 +4,7 @@
 use picket_coordinator_simulation::FindingKind;
 use picket_core::invariants::Invariant;
 use picket_core::planted::skip_permit_verification;
-use picket_mesh_simulation::{planted, run_seed, run_seed_with_restores};
+use picket_mesh_simulation::{planted, run_seed};
 use picket_state_machine as rule;
 
 #[global_allocator]
@@ -58,21 +58,6 @@ const FAULTS: [(PlantedFault, &[Invariant], u64); 14] = [
     (Port(planted::Fault::LeaseNotNamed), &[Invariant::I1], 2),
 ];
 
-/// The same for the runs with restores, with the kind of finding that must reveal each fault.
-const RESTORE_FAULTS: [(planted::Fault, FindingKind, u64); 7] = {
-    use FindingKind::{Disclosure, Invariant as Broken, UnnamedObject};
-    use planted::Fault as F;
-    [
-        (F::TokenNotStamped, Broken(Invariant::I3), 1),
-        (F::AbsenceFromRead, Broken(Invariant::I6), 1),
-        (F::CreationUnfenced, Broken(Invariant::I6), 1),
-        (F::CreationNotDrained, Broken(Invariant::I6), 1),
-        (F::DeletionUnconditional, UnnamedObject, 1),
-        (F::UidIgnored, UnnamedObject, 1),
-        (F::HiddenValueInReceipt, Disclosure, 1),
-    ]
-};
-
 /// Returns the step between the seeds to try. Only multiples of it create the conditions that
 /// trigger the fault.
 fn seed_stride_for(fault: PlantedFault) -> u64 {
@@ -119,23 +104,6 @@ fn find_seed_revealing(
         })?;
         Some((seed, found.to_string().chars().take(200).collect()))
     })
-}
-
-#[test]
-fn every_planted_fault_of_restores_is_found() {
-    for (fault, kind, first) in RESTORE_FAULTS {
-        let run = |seed| run_seed_with_restores(seed, false).findings;
-        planted::plant(Some(fault));
-        let found = (first..).take(SEEDS_MAX).find_map(|seed| {
-            Some((
-                seed,
-                run(seed).into_iter().find(|found| found.kind == kind)?,
-            ))
-        });
-        planted::plant(None);
-        let (seed, finding) = found.unwrap_or_else(|| panic!("{fault:?} was not found"));
-        println!("{fault:?}: found by seed {seed}: {finding}");
-    }
 }
 
 /// `PICKET_SIM_FAULT` selects faults by a part of their name.
