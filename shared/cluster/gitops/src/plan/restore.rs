@@ -148,7 +148,9 @@ impl Search<'_> {
         let restarted = self.restarted_workloads();
         for (StepTarget { step, key, .. }, goal) in targets.iter().zip(&goals) {
             let named = |why: String| format!("{key}: {why}");
-            if step.replaces_pods() && !restarted.contains(key) {
+            let must_restart = step.operation == Operation::PatchAndRestart
+                || step.edits.iter().any(|edit| follows(&edit.path));
+            if must_restart && !restarted.contains(key) {
                 self.set_fields(key, &restart::fields(RESTART_TIME))
                     .map_err(named)?;
             }
