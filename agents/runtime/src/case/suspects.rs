@@ -58,7 +58,9 @@ impl IncidentCase {
 
     pub(super) fn recovery_due_at(&self) -> Option<Timestamp> {
         let (best, dropped_at) = (self.suspicion.suspects.first()?, self.suspicion.dropped_at?);
-        (best.way_back != WayBack::OwnRemedy).then(|| dropped_at.plus_ms(RECOVERY_WAIT_MS))
+        // A workload that leaves a plan must not get a rollback for the symptoms that remain.
+        (best.way_back != WayBack::OwnRemedy || self.restore_entry().is_some())
+            .then(|| dropped_at.plus_ms(RECOVERY_WAIT_MS))
     }
 
     /// Returns by when the incident should end, if both its suspects and its symptoms have gone.

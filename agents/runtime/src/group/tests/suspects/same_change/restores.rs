@@ -158,15 +158,19 @@ async fn each_kind_of_fault_gets_its_restore_in_time() {
 #[tokio::test]
 async fn a_guess_gives_way_to_a_restore() {
     let mut mesh = Mesh::with_mitigations(&keeping());
-    let mut readings = failing(Vec::new(), None);
-    let pods = &mut readings.pods.as_mut().unwrap().current;
-    (pods.ready, pods.hangs_since) = (0, Some(CHANGED_AT));
+    // Old pods crash, and a restart would clear their files.
+    let mut readings = crashing(Vec::new());
+    readings.revision = None;
+    readings.circumstances.history.revisions.drain(..2);
+    readings.circumstances.history.first_ready_at = Some(at(-3600));
+    readings.pods.as_mut().unwrap().newest_at = Some(at(-3600));
+    readings.wiring.get_or_insert_default().scratch_volumes = vec!["cache".into()];
     mesh.report_restorable("api", &readings).await;
-    mesh.wait_until(240).await;
+    mesh.wait_until(90).await;
     let suspect = restorable("ConfigMap", &["data"], Operation::Patch);
-    readings.failure = failing(vec![suspect], Some(Symptom::ReplicasUnavailable)).failure;
+    readings.failure = crashing(vec![suspect]).failure;
     mesh.report_restorable("api", &readings).await;
-    mesh.wait_until(260).await;
+    mesh.wait_until(110).await;
     let causes: Vec<_> = mesh.proposals().iter().map(|it| it.cause).collect();
     assert_eq!(causes, [MITIGATION, BAD_CHANGE]);
 }
