@@ -215,6 +215,10 @@ pub(crate) fn record(state: &mut State, id: &EntryId, update: &PreviewUpdate) ->
         }
     };
     if is_pending && admission::lacks_approval(state, &entry) {
+        // The notes for a reviewer are added again, behind the warnings.
+        if is_change {
+            entry.view.violations.clear();
+        }
         propose::attach_reasons_for_approval(state, &mut entry);
         _ = ledger::transition_with(state, id, LedgerEvent::NeedApproval, |e| *e = entry);
     } else {

@@ -64,7 +64,6 @@ fn plan_keeps_its_lease_for_all_steps_and_counts_once() {
             .len(),
         1
     );
-    w.assert_state(&other, S::Permitted);
 
     for (n, cost) in [(1, 2), (2, 0)] {
         w.edit_facts(&service("shop", n), |known| {
@@ -72,6 +71,9 @@ fn plan_keeps_its_lease_for_all_steps_and_counts_once() {
         });
         assert_eq!(w.entry(&plan).cost_pods, cost);
     }
+    w.grade(&plan, recovered_outcome());
+    w.advance_and_post_facts();
+    w.assert_state(&other, S::Permitted);
 }
 
 #[test]
