@@ -67,7 +67,8 @@ pub fn check(
         {
             events.push(SimEvent::AllAgentsCollided);
         }
-        if let (Command::Approve { entry, .. }, Reply::Done) =
+        if let (Command::Approve { entry, .. }, Reply::Done)
+        | (Command::RequestAction { .. }, Reply::Decided { entry, .. }) =
             (&attributed.request.command, &response.answer)
         {
             approved.insert(entry.clone());

@@ -55,7 +55,7 @@ const FAULTS: [(PlantedFault, &[Invariant], u64); 14] = [
     (Rule(rule::Fault::FactsAgedByArrival), &[Invariant::I11], 42),
     (Port(planted::Fault::AuditAfterClaim), &[Invariant::I8], 1),
     (Rule(rule::Fault::GuardIgnored), &[Invariant::I13], 11),
-    (Port(planted::Fault::LeaseNotNamed), &[Invariant::I1], 2),
+    (Port(planted::Fault::LeaseNotNamed), &[Invariant::I1], 6),
 ];
 
 /// Returns the step between the seeds to try. Only multiples of it create the conditions that

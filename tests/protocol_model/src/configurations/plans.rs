@@ -94,7 +94,7 @@ pub const PLAN_AND_UNDO: Setup = Setup {
         stops: 1,
         ..TIMEOUTS
     },
-    states_min: 5_000,
+    states_min: 16_000,
     ..Setup::DEFAULTS
 };
 

@@ -270,6 +270,18 @@ impl<'a> InvariantChecker<'a> {
                     ));
                 }
             }
+            (
+                Command::RequestAction {
+                    request,
+                    stop_epoch,
+                    ..
+                },
+                Reply::Decided { entry, .. },
+            ) if matches!(attributed.principal, Principal::Human(_)) => {
+                let action = request.action.clone();
+                let digest = Work::Do { action }.digest();
+                self.approved.insert(entry.clone(), (digest, *stop_epoch));
+            }
             (Command::ChangeAccess { change }, Reply::Done) => match &**change {
                 AccessChange::GrantRole { binding } => {
                     self.bindings.insert(binding.clone());

@@ -16,9 +16,15 @@ const ADMISSION_YAML: &str = concat!(
     include_str!("../../../../../deploy/helm/picket/manifests/changer.yaml"),
 );
 
+/// Without optimisation, the parser needs more stack than the first request may have left.
+const PARSER_STACK_BYTES: usize = 8 << 20;
+
 /// Panics if the embedded file is invalid, which every test would reveal.
 static POLICIES: LazyLock<Vec<Policy>> = LazyLock::new(|| {
-    policy::parse_policies(ADMISSION_YAML).expect("deploy/kubernetes/admission.yaml")
+    let parser = std::thread::Builder::new().stack_size(PARSER_STACK_BYTES);
+    let parser = parser.spawn(|| policy::parse_policies(ADMISSION_YAML));
+    let parsed = parser.expect("a thread").join().expect("no panic");
+    parsed.expect("deploy/kubernetes/admission.yaml")
 });
 
 /// The input of the admission policies for one write.

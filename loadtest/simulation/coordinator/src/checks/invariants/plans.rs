@@ -76,6 +76,14 @@ impl InvariantChecker<'_> {
                     known.is_stopped.insert(entry.clone(), false);
                 }
             }
+            // Its author has seen the steps, so a request is its own approval.
+            (Command::RequestAction { request, .. }, Reply::Decided { entry, .. })
+                if !request.action.remediation.steps().is_empty() =>
+            {
+                let plan = known.approved.entry(entry.clone()).or_default();
+                plan.steps = request.action.remediation.steps().to_vec();
+                known.is_stopped.entry(entry.clone()).or_default();
+            }
             (Command::Stop { .. }, Reply::Done) => {
                 for (run, is_stopped) in &mut known.is_stopped {
                     *is_stopped |= !self.undos_kept || known.approved.contains_key(run);
