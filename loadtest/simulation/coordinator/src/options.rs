@@ -69,13 +69,25 @@ impl Options {
     /// allows only one service at a time.
     #[must_use]
     pub fn with_plans(seed: u64) -> Self {
-        let mut options = Self::for_seed(seed);
+        let mut options = Self::for_seed(seed).mostly_with_one_node(seed);
         options.has_plans = true;
         options.fault_gap_ms = 4_000;
         if seed.is_multiple_of(2) {
             options.settings.limits.max_fleet_restart_ratio = 0.15;
         }
         options
+    }
+
+    /// Replication takes most of a run's time, so only every tenth seed keeps its nodes and its
+    /// frequent snapshots.
+    #[must_use]
+    pub const fn mostly_with_one_node(mut self, seed: u64) -> Self {
+        if !seed.is_multiple_of(10) {
+            self.nodes = 1;
+            self.voters = 1;
+            self.timers.snapshot_every = 300;
+        }
+        self
     }
 
     /// Varies the set-up by seed: most runs have three nodes, some have five or two spare ones, and

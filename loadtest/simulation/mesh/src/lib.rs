@@ -54,7 +54,8 @@ pub fn run_seed_for(seed: u64, chaos_ms: u64, keep_trace: bool) -> SeedOutcome {
 /// Runs a seed in which people ask for restores of several objects.
 #[must_use]
 pub fn run_seed_with_restores(seed: u64, keep_trace: bool) -> SeedOutcome {
-    let mut options = options_for_seed(seed, RESTORES_FAULT_INJECTION_MS);
+    let mut options =
+        options_for_seed(seed, RESTORES_FAULT_INJECTION_MS).mostly_with_one_node(seed);
     options.has_plans = true;
     options.fault_gap_ms = options.fault_gap_ms.max(10_000);
     let settings = &mut options.settings;

@@ -42,6 +42,10 @@ fn print_findings(outcome: &SeedOutcome) {
             finding.to_string().chars().take(1_000).collect::<String>()
         );
     }
+    let plans = SimEvent::PLANS.map(|event| outcome.happened.get(&event));
+    if plans.iter().any(Option::is_some) {
+        println!("seed {}: {:?}: {plans:?}", outcome.seed, SimEvent::PLANS);
+    }
 }
 
 fn run_and_check_seeds(seeds: &[u64]) -> CampaignSummary {
