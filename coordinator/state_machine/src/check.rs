@@ -259,7 +259,11 @@ fn check_plans(state: &State, broken: &mut Vec<(Invariant, String)>) {
             broken.push((Invariant::I6, format!("{id} runs {:?}", view.steps)));
         }
         let is_stopped = state.stop.set && !(plan.is_undo() && state.stop.keep_undos);
-        if is_stopped && plan.is_running_plan() && running == 0 {
+        let is_claimed = |index| {
+            let step = state.entry(&plan::step_id(id, index));
+            step.is_some_and(|step| step.state == S::Claimed)
+        };
+        if is_stopped && plan.is_running_plan() && !(0..view.steps.len()).any(is_claimed) {
             broken.push((Invariant::I9, format!("{id} outlasts STOP")));
         }
         let has_paged = |(_, at): &(_, S)| matches!(at, S::Indeterminate | S::UndoFailed);

@@ -146,11 +146,19 @@ fn first_seed_that_finds(fault: Fault) -> Option<(u8, String)> {
 
 #[test]
 fn random_runs_find_every_planted_fault() {
+    let is_elsewhere =
+        |fault: &Fault| NOT_FOUND_BY_RANDOM_RUNS.contains(fault) || FAULTS_OF_PLANS.contains(fault);
+    assert_found(Fault::ALL.into_iter().filter(|fault| !is_elsewhere(fault)));
+}
+
+#[test]
+fn random_runs_find_the_faults_of_plans() {
+    assert_found(FAULTS_OF_PLANS);
+}
+
+fn assert_found(faults: impl IntoIterator<Item = Fault>) {
     let mut missed = Vec::new();
-    for fault in Fault::ALL
-        .into_iter()
-        .filter(|fault| !NOT_FOUND_BY_RANDOM_RUNS.contains(fault))
-    {
+    for fault in faults {
         match first_seed_that_finds(fault) {
             Some((seed, why)) => println!(
                 "{fault:?}: found by seed {seed}: {}",
