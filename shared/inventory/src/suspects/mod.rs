@@ -80,6 +80,8 @@ impl FailingWorkload {
 /// How much speaks for a change.
 #[derive(Copy, Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Support {
+    /// It counts only if no other change fits, like a new strategy.
+    LastResort,
     /// It could matter but seldom does, like a new variable.
     Weak,
     /// Only the program knows what it means, like a new value of a variable.
@@ -226,7 +228,11 @@ impl Candidate<'_> {
     fn rank(&self) -> (Support, bool, Support) {
         let support = self.fit.support;
         let has_trouble = support < Support::Certain && self.case.target.trouble != Trouble::None;
-        (support.max(Support::Opaque), has_trouble, support)
+        let class = match support {
+            Support::Weak => Support::Opaque,
+            other => other,
+        };
+        (class, has_trouble, support)
     }
 
     fn effect_at(&self) -> Timestamp {
@@ -235,7 +241,9 @@ impl Candidate<'_> {
 
     fn is_in_time(&self, past: &Past<'_>) -> bool {
         let (lookback, tolerance) = match self.fit.support {
-            Support::Weak | Support::Opaque => (OPAQUE_LOOKBACK_MS, OPAQUE_TOLERANCE_MS),
+            Support::LastResort | Support::Weak | Support::Opaque => {
+                (OPAQUE_LOOKBACK_MS, OPAQUE_TOLERANCE_MS)
+            }
             Support::Likely | Support::Certain => (LOOKBACK_MS, TOLERANCE_MS),
         };
         let since = self.case.scene.failing.since;

@@ -24,7 +24,8 @@ pub(super) fn is_setting(field: &FieldChange) -> bool {
 pub(super) fn rollout(case: &Case<'_>) -> Option<Fit> {
     let (target, (old, new)) = (case.target, case.versions());
     let is_long_running = old["spec"]["template"].is_object() && new["spec"].is_object();
-    if !case.changes(target) || !is_long_running {
+    let can_restore = case.scene.inventory.history.can_restore();
+    if !can_restore || !case.changes(target) || !is_long_running {
         return None;
     }
     let mut fields = differences(old, new);
@@ -40,6 +41,6 @@ pub(super) fn rollout(case: &Case<'_>) -> Option<Fit> {
         return None;
     }
     let why = format!("it decides how the pods of {} are replaced", target.name());
-    let fit = Fit::new(Support::Weak, why).of_fields(&fields);
+    let fit = Fit::new(Support::LastResort, why).of_fields(&fields);
     Some(fit.effective(replaced_at.unwrap_or(case.change.at)))
 }

@@ -263,6 +263,26 @@ fn suspects_get_a_restore_unless_a_plain_action_does_the_same() {
 }
 
 #[test]
+fn a_setting_is_no_rival_of_a_later_release() {
+    for can_restore in [false, true] {
+        let (mut shop, mut api) = (Shop::served(10), api());
+        if !can_restore {
+            shop.inventory.history.seal_for(None);
+        }
+        api["spec"]["minReadySeconds"] = 5.into();
+        shop.put(Kind::Deployment, "api", api.clone());
+        assert_eq!(shop.crash().len(), usize::from(can_restore));
+        shop.wait(2);
+        let variables = container(&mut api)["env"].as_array_mut().unwrap();
+        variables.push(json!({"name": "MODE", "value": "fast"}));
+        shop.put(Kind::Deployment, "api", api);
+        let release = only(shop.crash(), Kind::Deployment);
+        assert!(release.why.contains("new template"), "{release:#?}");
+        assert!(release.way_back.is_action(), "{release:#?}");
+    }
+}
+
+#[test]
 fn fields_of_others_stay() {
     let mut shop = Shop::served(10);
     let target = json!({"spec": {"scaleTargetRef": {"kind": "Deployment", "name": "api"}}});
