@@ -114,9 +114,16 @@ pub(super) fn read(case: &Case<'_>) -> Option<Fit> {
     let is_live = readings.iter().any(|one| one.is_live);
     if new.is_null() {
         // Pods start without a ConfigMap that is optional.
-        let at = restart.filter(|_| !has_worked(case))?;
+        let can_restore = case.scene.inventory.history.can_restore();
+        let at = restart.filter(|_| can_restore && !has_worked(case))?;
+        // Every release starts pods, which would make an old deletion look as new as the release.
+        let support = if since.since_ms(change.at) > OPAQUE_LOOKBACK_MS {
+            Support::LastResort
+        } else {
+            Support::Opaque
+        };
         let why = format!("the newer pods of {} do not find it", target.name());
-        return Some(Fit::new(Support::Opaque, why).effective(at.min(since).max(change.at)));
+        return Some(Fit::new(support, why).effective(at.min(since).max(change.at)));
     }
     let what = match changed.first() {
         Some(key) => format!("its key {key}"),

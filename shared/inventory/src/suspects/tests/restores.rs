@@ -283,6 +283,22 @@ fn a_setting_is_no_rival_of_a_later_release() {
 }
 
 #[test]
+fn an_old_deletion_of_an_optional_config_map_is_no_rival_of_a_release() {
+    for can_restore in [false, true] {
+        let mut shop = Shop::served(10);
+        if !can_restore {
+            shop.inventory.history.seal_for(None);
+        }
+        shop.delete(Kind::ConfigMap, "settings");
+        shop.wait(24 * 60);
+        assert_eq!(shop.crash().len(), usize::from(can_restore));
+        shop.put(Kind::Deployment, "api", api_with("image", json!("app:2")));
+        let release = only(shop.crash(), Kind::Deployment);
+        assert!(release.way_back.is_action(), "{release:#?}");
+    }
+}
+
+#[test]
 fn fields_of_others_stay() {
     let mut shop = Shop::served(10);
     let target = json!({"spec": {"scaleTargetRef": {"kind": "Deployment", "name": "api"}}});
