@@ -1,10 +1,10 @@
 //! Finds the changes that may explain each current failure, and keeps the reverts and the steps of
 //! restores that are on offer.
 
-use picket_core::action::{Action, Digest};
+use picket_core::action::{Action, Digest, Remediation};
 use picket_core::anomaly::{Anomaly, Symptom};
 use picket_core::blind_spot::BlindSpot;
-use picket_core::change::{ChangedObject, WayBack};
+use picket_core::change::{ChangeType, ObjectChange, WayBack};
 use picket_core::cluster_problem::is_about_unreached_pods;
 use picket_core::cluster_problem::{ClusterProblem, FailureSigns, Impact, SuspectedFailure};
 use picket_core::facts::ServiceFacts;
@@ -144,19 +144,14 @@ impl SuspectedFailures {
         found
     }
 
-    /// Returns the grade of a revert or a restore if the change of one of its objects was made again.
+    /// Returns the grade of a revert or a restore if a change that it took back was made again.
     /// The failures that follow are no harm of the action, and nothing is left to undo.
-    pub fn grade_if_repeated(&self, objects: &[ChangedObject]) -> Option<Outcome> {
-        let mut suspects = self.found.values().flat_map(|failure| &failure.suspects);
-        let (actor, ChangedObject { kind, name, .. }) = suspects.find_map(|suspect| {
-            let changed = &suspect.change.object;
-            // An object that is made again has another UID.
-            let object = objects.iter().find(|own| {
-                (&own.kind, &own.namespace, &own.name)
-                    == (&changed.kind, &changed.namespace, &changed.name)
-            })?;
-            Some((suspect.repeated_by.as_ref()?, object))
-        })?;
+    pub fn grade_if_repeated(&self, remediation: &Remediation) -> Option<Outcome> {
+        let suspects = self.found.values().flat_map(|failure| &failure.suspects);
+        let (actor, object) = suspects
+            .filter(|one| takes_back(remediation, &one.change))
+            .find_map(|one| Some((one.repeated_by.as_ref()?, &one.change.object)))?;
+        let (kind, name) = (&object.kind, &object.name);
         Some(Outcome::NoEffect {
             why: format!("the repair did not last: {actor} changed {kind} {name} again"),
         })
@@ -247,6 +242,22 @@ impl SuspectedFailures {
             !offers.is_empty()
         });
     }
+}
+
+/// Returns true if a revert or a restore writes the fields of the change.
+fn takes_back(remediation: &Remediation, change: &ObjectChange) -> bool {
+    let (changed, fields) = (&change.object, &change.fields);
+    if let Some(revert) = remediation.revert() {
+        return revert.object == *changed && revert.fields.iter().all(|it| fields.contains(it));
+    }
+    remediation.steps().iter().any(|step| {
+        let own = &step.object;
+        let mut edits = step.edits.iter();
+        // An object that is made again has another UID.
+        (&own.kind, &own.namespace, &own.name) == (&changed.kind, &changed.namespace, &changed.name)
+            && (change.change_type != ChangeType::Edited
+                || edits.any(|edit| fields.iter().any(|it| it.path.overlaps(&edit.path))))
+    })
 }
 
 fn offer_step<'a>(

@@ -221,9 +221,8 @@ impl<B: Bus, C: Coordinator, R: ClusterReader> Observer<B, C, R> {
             let grade = if is_settled {
                 watch.detect_late_harm(window_ms)
             } else {
-                let may_repeat = !watch.undo && !watch.put_back.is_empty();
-                let repeated = may_repeat.then(|| self.failures.grade_if_repeated(&watch.put_back));
-                let repeated = repeated.flatten();
+                let way_back = watch.way_back.as_ref().filter(|_| !watch.undo);
+                let repeated = way_back.and_then(|one| self.failures.grade_if_repeated(one));
                 repeated.or_else(|| watch.grade(seen, window_ms))
             };
             if let Some(grade) = grade {

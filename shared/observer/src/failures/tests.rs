@@ -1,7 +1,6 @@
 use super::*;
 use crate::samples::{self, id};
-use picket_core::action::Remediation;
-use picket_core::change::Suspect;
+use picket_core::change::{FieldChange, FieldPath, FieldValue, Suspect};
 use picket_core::ids::EntryId;
 use picket_core::outcome::Receipt;
 use picket_core::ports::{PortResult, Readings};
@@ -145,6 +144,30 @@ async fn attests_each_step_of_a_restore_until_after_its_failure() {
     }
 }
 
+#[test]
+fn a_change_of_another_key_is_no_repetition() {
+    let field = |key: &str| FieldChange {
+        path: FieldPath::of_keys(&["data", key]),
+        before: FieldValue::Absent,
+        after: FieldValue::Json("1".into()),
+    };
+    let restore = picket_test_kit::sample_restore();
+    let mut change = samples::edit("ConfigMap", "settings", None, CHANGED_AT);
+    change.object = restore.steps()[0].object.clone();
+    let revert = Revert {
+        object: change.object.clone(),
+        state: "after".into(),
+        fields: vec![field("mode")],
+        needs_restart: false,
+    };
+    for remediation in [Remediation::RevertChange { revert }, restore] {
+        for (key, is_same) in [("mode", true), ("synced", false)] {
+            change.fields = vec![field(key)];
+            assert_eq!(takes_back(&remediation, &change), is_same, "{key}");
+        }
+    }
+}
+
 #[tokio::test]
 async fn ignores_the_callees_that_work() {
     let mut failures = SuspectedFailures::default();
@@ -170,7 +193,12 @@ async fn publishes_an_objects_problem_with_its_workload_and_offers_no_repeated_r
         search(&mut failures, suspect, (&[], &problems), 0).await;
         let failure = failures.of(&id("api")).unwrap();
         assert_eq!(failure.problem.as_ref(), problems.first());
-        let grade = |name| failures.grade_if_repeated(&[edited_service(name).change.object]);
+        let grade = |name| match edited_service(name).way_back {
+            WayBack::Revert(revert) => {
+                failures.grade_if_repeated(&Remediation::RevertChange { revert })
+            }
+            _ => unreachable!(),
+        };
         let why = "the repair did not last: CronJob sync changed Service api again".to_owned();
         assert_eq!(
             grade("api"),

@@ -28,7 +28,7 @@ pub use sufferers::Sufferers;
 pub use trigger::WatchedTrigger;
 pub use undoing::left_to_a_person;
 
-use picket_core::action::RemediationKind;
+use picket_core::action::{Remediation, RemediationKind};
 use picket_core::anomaly::Symptom;
 use picket_core::change::ChangedObject;
 use picket_core::harm::{BUDGET_BURNING, Degree, WORK_UNDONE};
@@ -51,6 +51,8 @@ pub struct WatchedAction {
     pub revert_for: Option<BTreeSet<ServiceId>>,
     /// The objects of a revert or a restore.
     pub put_back: Vec<ChangedObject>,
+    /// The revert or the restore itself.
+    pub way_back: Option<Remediation>,
     /// The workloads that a restore writes besides its target. Their pods count as the target's.
     pub other_workloads: BTreeSet<ServiceId>,
     /// Whether only some of its workloads served before, which their pods together do not show.

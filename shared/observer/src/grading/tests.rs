@@ -60,6 +60,7 @@ fn watched_rollback(after: Vec<HealthSample>) -> WatchedAction {
         pod_change: PodChange::Replaced,
         revert_for: None,
         put_back: Vec::new(),
+        way_back: None,
         other_workloads: BTreeSet::new(),
         was_other_down: false,
         written: None,

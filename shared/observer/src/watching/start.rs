@@ -68,6 +68,7 @@ impl<B: Bus, C: Coordinator, R: ClusterReader> Observer<B, C, R> {
             },
             pod_change: PodChange::of(action),
             revert_for,
+            way_back: (!put_back.is_empty()).then(|| action.remediation.clone()),
             put_back,
             was_other_down: !other_workloads.is_empty() && action.workloads().iter().any(is_down),
             other_workloads,

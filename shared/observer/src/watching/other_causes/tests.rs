@@ -108,6 +108,7 @@ impl Scene {
             pod_change: crate::grading::PodChange::Replaced,
             revert_for: None,
             put_back: Vec::new(),
+            way_back: None,
             other_workloads: BTreeSet::new(),
             was_other_down: false,
             written: None,
