@@ -265,6 +265,7 @@ fn account_for_restores_comes_only_with_its_policies() {
     for values in [&[on][..], &[writes], &[writes, "--is-upgrade"]] {
         assert!(!has_trace(&render(values)), "{values:?}");
     }
+    assert!(has_trace(&render(&[writes, on, "--is-upgrade"])));
     let shipped = include_str!("../../deploy/helm/picket/manifests/changer.yaml");
     let mut expected = permissions(&serde_saphyr::from_multiple::<Value>(shipped).unwrap());
     expected.extend(permissions(&render(JOINED)));

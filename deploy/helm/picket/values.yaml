@@ -30,8 +30,8 @@ writes:
   enabled: false
 
 changer:
-  # With writes.enabled, adds the account with which Picket restores objects, and the policies that limit it. If unset, an
-  # installation gets it when it turns writes on, and an upgrade keeps it as it is. Under Argo CD, set it.
+  # With writes.enabled, adds the account with which Picket restores objects, and the policies that limit it. If unset, a
+  # new installation with writes gets it, and an upgrade never adds it. Under Argo CD, set it.
   enabled: null
 
 quarantine:

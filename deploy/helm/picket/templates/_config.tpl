@@ -126,8 +126,8 @@ cluster, as Argo CD does, calls every upgrade an installation. It gets no list, 
 {{- end }}
 
 {{/*
-Not empty if the release has the account for restores. Unless a value decides, an installation that already writes keeps
-what it has, and one that begins to write gets it. Without the cluster, the chart cannot tell, and adds no right.
+Not empty if the release has the account for restores. Unless a value decides, a new installation that writes gets it,
+and an upgrade keeps what it has. Without the cluster, the chart cannot tell, and adds no right.
 */}}
 {{- define "picket.hasChanger" -}}
 {{- $chosen := (.Values.changer).enabled -}}
@@ -139,7 +139,7 @@ what it has, and one that begins to write gets it. Without the cluster, the char
   {{- $policy := printf "%s-changer" (include "picket.globalName" .) -}}
   {{- if contains "write_token_file" $installed -}}
     {{- if lookup "admissionregistration.k8s.io/v1" "ValidatingAdmissionPolicy" "" $policy }}true{{ end -}}
-  {{- else if or $installed (and .Release.IsInstall (lookup "v1" "ConfigMap" (include "picket.namespace" .) "")) -}}
+  {{- else if and .Release.IsInstall (not $installed) (lookup "v1" "ConfigMap" (include "picket.namespace" .) "") -}}
     true
   {{- end -}}
 {{- end -}}
