@@ -1,6 +1,6 @@
 //! Finds the namespaces that someone has deleted. What fails in them on their way out is no fault.
 
-use super::History;
+use super::{History, identity, kept, version_key};
 use crate::Kind;
 use picket_core::change::ChangeType;
 use picket_core::time::Timestamp;
@@ -18,6 +18,26 @@ const MARKERS: [(Kind, &str); 2] = [
 const MARKER_RETURNS_MS: i64 = 5_000;
 
 impl History {
+    /// Returns true if the deletion of this object is the only sign that its namespace goes.
+    pub(super) fn marks_namespace(&self, kind: Kind, name: &str) -> bool {
+        MARKERS.contains(&(kind, name)) && !self.covers(Kind::Namespace, "")
+    }
+
+    /// Forgets what a restore could bring back in a deleted namespace, because another team may get
+    /// its name. Each kind has its own watch, so the deletions of some objects may arrive later.
+    pub(super) fn forget_good_states(&mut self, namespace: &str) {
+        let (states, by_id) = (&mut self.good.by_workload, &mut self.kept.by_id);
+        states.retain(|workload, _| workload.namespace != namespace);
+        by_id.retain(|_, it| it.object.namespace != namespace);
+        for kind in kept::KINDS {
+            for object in self.objects.in_namespace(kind, namespace) {
+                if let Some(version) = self.versions.get_mut(&version_key(&identity(object))) {
+                    version.is_left_over = true;
+                }
+            }
+        }
+    }
+
     /// Returns the namespaces that are being deleted, and those that have just gone. One that was
     /// created again is not among them.
     #[must_use]

@@ -82,6 +82,9 @@ struct Version {
     /// Of the kinds that Picket can restore.
     #[serde(skip_serializing_if = "Option::is_none")]
     restorable: Option<kept::Content>,
+    /// True if its namespace was deleted, so that no version of it may outlast it.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    is_left_over: bool,
     /// When Picket wrote only its annotations, if that was the last update.
     #[serde(skip)]
     stamped_at: Option<Timestamp>,
@@ -298,6 +301,7 @@ impl History {
         }
         version.text = if is_same { earlier.text } else { text };
         version.restorable = earlier.restorable;
+        version.is_left_over = earlier.is_left_over;
         if let Some(change) = change {
             self.log.record(change);
         }
@@ -403,8 +407,18 @@ impl History {
         if kept::KINDS.contains(&kind) {
             self.retire(&object, at);
         }
-        self.versions.remove(&version);
+        let removed = self.versions.remove(&version);
         self.objects.remove(kind, key);
+        if removed.is_some_and(|it| it.is_left_over) {
+            self.kept.by_id.retain(|_, kept| kept.object != object);
+            let workload = crate::ProblemSubject::new(kind.as_str(), key);
+            self.good.by_workload.remove(&workload);
+        }
+        if kind == Kind::Namespace {
+            self.forget_good_states(&key.1);
+        } else if self.marks_namespace(kind, &key.1) {
+            self.forget_good_states(&key.0);
+        }
     }
 
     pub(crate) fn finish_list(

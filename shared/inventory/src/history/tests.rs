@@ -75,6 +75,31 @@ fn records_edits_deletions_and_creations_but_not_the_first_list() {
 }
 
 #[test]
+fn no_kept_version_outlasts_its_namespace() {
+    let namespace = json!({"metadata": {"name": "shop", "uid": "first"}});
+    let account = object("default", "helm", 0, json!({}));
+    for (kind, sign) in [
+        (Kind::Namespace, namespace),
+        (Kind::ServiceAccount, account),
+    ] {
+        let mut history = started_with(&[
+            (Kind::Deployment, deployment(0, 2, "a")),
+            (kind, sign.clone()),
+        ]);
+        if kind != Kind::Namespace {
+            history.set_access(Kind::Namespace, None, &KindAccess::Refused);
+        }
+        assert!(history.keep(Kind::Deployment, "shop", "api").is_some());
+        history.remove(kind, &key_of(&sign).unwrap());
+        assert!(history.kept.by_id.is_empty());
+        // A look comes before the workload's own deletion.
+        assert!(history.keep(Kind::Deployment, "shop", "api").is_some());
+        history.remove(Kind::Deployment, &("shop".to_owned(), "api".to_owned()));
+        assert!(history.kept.by_id.is_empty());
+    }
+}
+
+#[test]
 fn ignores_status_defaults_and_routine_writes() {
     let target = json!({"spec": {"scaleTargetRef": {"kind": "Deployment", "name": "api"}}});
     let node = |taint| json!({"metadata": {"name": "n"}, "spec": {"taints": [{"key": taint}]}});
