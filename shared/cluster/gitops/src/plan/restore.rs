@@ -309,7 +309,8 @@ impl Search<'_> {
             .map_err(|why| obstacle.unwrap_or(why))
     }
 
-    /// A rendered value may come from another repository or from a fetched chart.
+    /// A rendered value may come from another repository, a fetched chart, or the owner in the
+    /// cluster, as with Flux's `postBuild.substitute`. So a hidden one returns only as earlier lines.
     fn may_import_hidden_value(&self, step: &ObjectStep, fields: &FieldsByPointer) -> bool {
         let written = Receipt {
             after: fields.clone(),
@@ -317,7 +318,7 @@ impl Search<'_> {
         };
         let has_other_sources = self.workspace.checkouts.len() > 1
             || self.levels.iter().any(|level| !level.charts.is_empty());
-        has_other_sources && (has_hidden_values(step) || written.masked().is_masked())
+        has_hidden_values(step) || (has_other_sources && written.masked().is_masked())
     }
 
     /// Takes all values from the history, so the receipt need not keep hidden ones.

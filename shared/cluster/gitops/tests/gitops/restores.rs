@@ -284,10 +284,10 @@ async fn undo_keeps_later_commits_unless_they_changed_its_fields() {
 #[tokio::test]
 #[ignore = "needs git, linux"]
 async fn refuses_drift_and_values_that_a_commit_must_not_write() {
-    let arguments = "        args: [k7Qz$(DB)]\n";
+    let arguments = "args: [k7Qz$(DB)]\n        image:";
     let repository = with(&GOOD);
     let bad = WORKLOAD.replace("good", "bad");
-    repository.commit_file("web/web.yaml", &format!("{WORKLOAD}{arguments}"));
+    repository.commit_file("web/web.yaml", &WORKLOAD.replace("image:", arguments));
     repository.commit_file("web/web.yaml", &bad);
     let log = "APP.env.name=LOG.value";
     for (edit, words) in [
