@@ -35,11 +35,22 @@ pub(super) fn has_hidden_values(step: &ObjectStep) -> bool {
     values.any(|value| matches!(value, FieldValue::Redacted(_)))
 }
 
+fn add_keys(names: &mut BTreeSet<String>, value: &Value) {
+    match value {
+        Value::Object(fields) => {
+            names.extend(fields.keys().cloned());
+            fields.values().for_each(|inner| add_keys(names, inner));
+        }
+        Value::Array(items) => items.iter().for_each(|item| add_keys(names, item)),
+        _ => {}
+    }
+}
+
 /// The values that the ledger shows anyway.
 pub(super) struct HarmlessValues {
     values: BTreeSet<String>,
-    /// Set for a restore of hidden values. Any key of a file may hold one, so apart from `values`
-    /// only these names are shown.
+    /// Set for a restore of hidden values. Any key of a file may hold one, or be a part of one, so
+    /// apart from `values` only these names and keys are shown.
     only_names: Option<BTreeSet<String>>,
 }
 
@@ -67,12 +78,13 @@ impl HarmlessValues {
             names.extend([step.object.kind.clone(), step.object.name.clone()]);
             for edit in &step.edits {
                 for side in [&edit.from, edit.to.shown()] {
-                    values.add(&side.parsed().unwrap_or_default());
+                    let value = side.parsed().unwrap_or_default();
+                    values.add(&value);
+                    add_keys(&mut names, &value);
                 }
                 for part in &edit.path.0 {
-                    if let PathStep::Item { value, .. } = part {
-                        names.insert(value.clone());
-                    }
+                    let (PathStep::Key(name) | PathStep::Item { value: name, .. }) = part;
+                    names.insert(name.clone());
                 }
             }
         }
@@ -144,8 +156,14 @@ impl HarmlessValues {
 
     fn mask_value(&self, key: &str, value: &Value) -> Value {
         let is_key = |key: &String| {
-            key.chars()
-                .all(|c| c.is_ascii_alphanumeric() || "_-./".contains(c))
+            let is_word = key
+                .chars()
+                .all(|c| c.is_ascii_alphanumeric() || "_-./".contains(c));
+            let is_known = self
+                .only_names
+                .as_ref()
+                .is_none_or(|names| names.contains(key));
+            SHOWN_KEYS.contains(&key.as_str()) || (is_word && is_known)
         };
         match value {
             Value::Object(fields) if fields.keys().all(is_key) => {
@@ -182,6 +200,21 @@ impl HarmlessValues {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn hides_the_keys_inside_a_hidden_value() {
+        let harmless = HarmlessValues {
+            only_names: Some(["users".to_owned()].into()),
+            ..HarmlessValues::new()
+        };
+        for (line, masked) in [
+            ("+  users: k7Qz", "+  users: (hidden)"),
+            ("+    k7Qz: admin", "+    (hidden)"),
+            ("+    k7Qz:", "+    (hidden)"),
+        ] {
+            assert_eq!(harmless.mask(line), format!("{masked}\n"));
+        }
+    }
 
     #[test]
     fn keeps_keys_figures_and_the_values_of_the_receipt() {
