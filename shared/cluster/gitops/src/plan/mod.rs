@@ -86,8 +86,10 @@ struct Outcome {
     /// The renderings before and after the edits.
     levels: [Vec<Level>; 2],
     needs_approval: bool,
-    /// This field and the next two are only for a restore, whose `before` and `after` are empty.
+    /// The remaining fields are only for a restore, whose `before` and `after` are empty.
     steps: Vec<Receipt>,
+    /// The notes on what else changes, such as the pods of other workloads.
+    side_effects: Vec<String>,
     harmless: Option<HarmlessValues>,
     key: Option<ActuatorKey>,
 }
@@ -106,7 +108,7 @@ pub(crate) struct Plan {
     pub diff: String,
     /// The diff for the ledger.
     pub masked_diff: String,
-    /// Covers the changed lines, but not their positions.
+    /// Covers the changed lines, but not their positions, and the side effects of a restore.
     pub digest: Digest,
     pub notes: Vec<String>,
     pub needs_approval: bool,
@@ -411,6 +413,7 @@ fn finish(workspace: &Workspace, outcome: Outcome) -> EditResult<Plan> {
         levels,
         needs_approval,
         steps,
+        side_effects,
         harmless,
         key,
     } = outcome;
@@ -427,12 +430,14 @@ fn finish(workspace: &Workspace, outcome: Outcome) -> EditResult<Plan> {
             ..Receipt::default()
         })
     });
+    // After another commit, the same lines may reach a workload that the approver did not see.
+    let side_effects = side_effects.concat();
     // A plain digest of a hidden value would let anyone test guesses. Without a key, the notes stand
     // for those values, because they name the commit from which a rollback takes them.
     let covered = match (key, harmless.mask(&changed)) {
-        (Some(key), _) => key.digest(changed.as_bytes()),
+        (Some(key), _) => key.digest(format!("{changed}{side_effects}").as_bytes()),
         (None, masked) if masked != changed => masked + &notes.concat(),
-        (None, masked) => masked,
+        (None, masked) => masked + &side_effects,
     };
     let change = |(path, text): (&String, &Option<String>)| FileChange {
         path: shown(path).to_owned(),

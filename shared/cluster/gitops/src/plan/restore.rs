@@ -68,7 +68,8 @@ pub(crate) fn plan_steps(
     }
     notes.extend(search.range_warnings());
     let keys: Vec<_> = targets.iter().map(|target| target.key.clone()).collect();
-    notes.extend(search.side_effects(&keys));
+    let side_effects = search.side_effects(&keys);
+    notes.extend_from_slice(&side_effects);
     let harmless = HarmlessValues::of_steps(work.action().remediation.steps());
     let mut steps = Vec::new();
     for (target, goal) in targets.iter().zip(&goals) {
@@ -80,6 +81,7 @@ pub(crate) fn plan_steps(
         levels: [search.start, search.levels],
         needs_approval: true,
         steps,
+        side_effects,
         harmless: Some(harmless),
         key: key.cloned(),
         ..Outcome::default()
