@@ -165,6 +165,9 @@ impl ObjectStep {
     /// Returns true if the step starts a rollout, or lets one go on that was held.
     #[must_use]
     pub fn replaces_pods(&self) -> bool {
+        if !WORKLOAD_KINDS.contains(&self.object.kind.as_str()) {
+            return false;
+        }
         let ([before, _], template) = (self.sides(), FieldPath::of_keys(&["spec", "template"]));
         self.operation == Operation::PatchAndRestart
             || self.edits.iter().any(|edit| edit.path.overlaps(&template))

@@ -144,6 +144,13 @@ fn pods_are_counted_with_the_restored_strategy_and_replicas() {
 }
 
 #[test]
+fn a_whole_spec_replaces_pods_only_in_a_workload() {
+    let whole = |kind| step(kind, "web", vec![edit("spec", Value::Null, json!({}))]);
+    assert!(whole("Deployment").replaces_pods());
+    assert!(!whole("Service").replaces_pods());
+}
+
+#[test]
 fn target_limits_read_the_effects() {
     let stuck = ServiceFacts {
         foreign_rollout: true,
