@@ -18,7 +18,7 @@ use crate::redact::Redacted;
 use crate::revert::BAD_CHANGE;
 use crate::severity::Severity;
 use serde::{Deserialize, Serialize};
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Display;
 
 /// A page lists this many other workloads.
@@ -257,20 +257,36 @@ fn other_broken_workloads(record: &IncidentRecord, shown: Option<&EntryId>) -> V
     let all = record.details().same_change.iter();
     let mut others: Vec<_> = all.filter(|broken| !broken.is_over).collect();
     others.sort_by_key(|broken| (broken.offer.is_none(), &broken.workload));
+    // A plan gets one line, so that its workloads do not crowd out the command for another.
+    let mut plans = BTreeMap::<_, Vec<_>>::new();
+    others.retain(|&broken| match &broken.offer {
+        Some(entry) if !told.insert(entry) => {
+            plans
+                .entry(entry)
+                .or_default()
+                .push(broken.workload.name.as_str());
+            false
+        }
+        _ => true,
+    });
     let mut lines: Vec<_> = others
         .iter()
         .take(ALSO_MAX)
         .map(|broken| match &broken.offer {
-            Some(entry) if told.insert(entry) => {
-                format!("{}: picket approve {entry}", broken.workload)
-            }
-            Some(entry) => format!("{entry} also restores {}", broken.workload),
+            Some(entry) => format!("{}: picket approve {entry}", broken.workload),
             None => format!("{} is hit by the same change", broken.workload),
         })
         .collect();
     if others.len() > lines.len() {
         let more = others.len() - lines.len();
         lines.push(format!("{more} more workloads on the dashboard"));
+    }
+    for (entry, names) in plans.iter().take(ALSO_MAX) {
+        let shown = names[..names.len().min(ALSO_MAX)].join(", ");
+        lines.push(match names.len().saturating_sub(ALSO_MAX) {
+            0 => format!("{entry} also restores {shown}"),
+            more => format!("{entry} also restores {shown} and {more} more"),
+        });
     }
     lines
 }
