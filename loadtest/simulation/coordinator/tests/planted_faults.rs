@@ -33,7 +33,7 @@ const PLAYBOOK_FAULTS: [rule::Fault; 4] = [
     rule::Fault::StandingAfterItsEnd,
 ];
 
-/// The faults that only a run with plans finds, each with a seed that is known to find it.
+/// The faults that only a run with plans finds, each with the first seed to try.
 const PLAN_FAULTS: [(rule::Fault, u64); 7] = [
     (rule::Fault::ChangeTrusted, 1),
     (rule::Fault::StepUnattested, 1),

@@ -69,7 +69,7 @@ fn check_with_plans(seeds: &[u64]) {
 
 #[test]
 fn one_seed_with_plans_passes() {
-    check_with_plans(&[1]);
+    check_with_plans(&[3]);
 }
 
 /// `PICKET_SIM_FROM` and `PICKET_SIM_SEEDS` select other seeds.

@@ -15,7 +15,7 @@ const RANDOM_SEED_COUNT: u64 = 2;
 const RESTORE_SEED_COUNT: u64 = 40;
 
 /// The faults that are planted in the ports of a run with restores, each with the kind of finding that
-/// must reveal it, and a seed that is known to do so.
+/// must reveal it, and the first seed to try.
 const RESTORE_FAULTS: [(planted::Fault, FindingKind, u64); 7] = {
     use FindingKind::{Disclosure, Invariant as Broken, UnnamedObject};
     use planted::Fault as F;
