@@ -15,7 +15,7 @@ impl CoordinatorClient {
     pub async fn agents(&self) -> PortResult<Vec<AgentManifest>> {
         self.call(&ApiCall::Read {
             path: "/v1/agents",
-            query: &[],
+            query: &[("changes", true.to_string())],
             server_waits_ms: 0,
         })
         .await

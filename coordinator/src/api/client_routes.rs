@@ -14,6 +14,7 @@ use axum::http::{HeaderName, HeaderValue};
 use axum::response::AppendHeaders;
 use axum::routing::{get, post};
 use bytes::Bytes;
+use picket_core::action::RemediationKind;
 use picket_core::coordination::{Answer, CoordinatorStatus, LedgerEntry, Request, WatchPage};
 use picket_core::ids::{EntryId, Principal};
 use picket_core::manifest::AgentManifest;
@@ -60,7 +61,8 @@ fn documented_routes() -> Vec<DocumentedRoute> {
                 "Lists the manifests of all agents, the built-in ones first. The read is \
                  linearizable.",
             )
-            .with_error_statuses(&[401, 403, 429, 503]),
+            .with_query_parameters::<AgentsQuery>()
+            .with_error_statuses(&[400, 401, 403, 429, 503]),
         ),
         route(
             "/v1/entries",
@@ -171,9 +173,17 @@ async fn get_status(
     Ok(Json(status))
 }
 
+#[derive(Deserialize, JsonSchema)]
+struct AgentsQuery {
+    /// True to list the remedy `change` too, which clients of earlier releases cannot read.
+    #[serde(default)]
+    changes: bool,
+}
+
 async fn list_agents(
     State(node): State<Arc<Node>>,
     Caller(principal): Caller,
+    Query(query): Query<AgentsQuery>,
 ) -> Result<Json<Vec<AgentManifest>>, Problem> {
     let _slot = node
         .calls
@@ -182,6 +192,11 @@ async fn list_agents(
     let access = reads::begin_read(&node, &principal, "agents").await?;
     let mut manifests = node.machine.read(|state| state.manifests());
     manifests.retain(|manifest| access.sees_agent(manifest.name));
+    if !query.changes {
+        for remedies in manifests.iter_mut().flat_map(|one| one.causes.values_mut()) {
+            remedies.retain(|kind| *kind != RemediationKind::Change);
+        }
+    }
     Ok(Json(manifests))
 }
 

@@ -131,7 +131,12 @@ async fn responses_match_their_schemas() {
     get("/v1/policy/versions", "", 200).await;
     let agent = group.client(&"agent:sre".parse().unwrap(), &[1]);
     assert_eq!(agent.policy().await.unwrap().caps.len(), 1);
-    assert_eq!(get("/v1/agents", "", 200).await[0]["name"], "sre");
+    for (query, remedies) in [("", 2), ("?changes=true", 3)] {
+        let agents = get("/v1/agents", query, 200).await;
+        assert_eq!(agents[0]["name"], "sre");
+        let listed = agents[0]["causes"]["bad_change"].as_array().unwrap();
+        assert_eq!(listed.len(), remedies);
+    }
     let submit = async |body: Value, status: u16| {
         let request = http.post(group.url(1, "/v1/submit")).json(&body);
         checked(request, "/v1/submit", "post", status).await

@@ -298,7 +298,7 @@ pub fn arbitrary_move_with_roles() -> impl Strategy<Value = Move> {
 /// Like [`arbitrary_move`], but every second step concerns a general change or its plan.
 pub fn arbitrary_move_with_plans() -> impl Strategy<Value = Move> {
     let changes =
-        (0usize..4, prop::bool::weighted(0.3), 0u8..5).prop_map(|(workloads, creates, flaw)| {
+        (0usize..4, prop::bool::weighted(0.3), 0u8..7).prop_map(|(workloads, creates, flaw)| {
             Move::Change {
                 workloads,
                 creates,

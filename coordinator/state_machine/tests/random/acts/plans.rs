@@ -23,6 +23,18 @@ impl CheckedWorld {
             self.w.approve(&id);
             self.w.refresh(&id);
         }
+        // Chance alone seldom fails or stops a plan right after its first step.
+        if matches!(flaw, 2 | 3) && self.w.entry_state(&id) == EntryState::Permitted {
+            let (no_effect, applied) = (0, 5);
+            self.take_step(applied, false);
+            if flaw == 2 {
+                self.take_step(no_effect, false);
+            } else {
+                self.stop(false);
+                self.w.resume();
+                self.w.set_phase(AgentKind::Sre, Phase::Autonomous);
+            }
+        }
     }
 
     /// Claims the open step of a plan or of its undo, and usually reports on it.
