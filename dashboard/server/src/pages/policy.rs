@@ -16,6 +16,7 @@ use axum::Json;
 use axum::extract::{Path, Query};
 use axum::http::StatusCode;
 use picket_core::access::{Bindings, Permission, Target};
+use picket_core::action::RemediationKind;
 use picket_core::ids::{AgentKind, Principal};
 use picket_core::manifest::AgentManifest;
 use picket_core::policy::{
@@ -64,10 +65,17 @@ pub fn shown_for(caller: &Caller, agent: AgentKind, whole: PolicyView) -> Policy
     whole.shown_to(&access)
 }
 
+/// Until the manifest lists `change`, the coordinator refuses a policy that names it.
+fn offered_remedies(manifest: &AgentManifest) -> Vec<RemediationKind> {
+    let (own, all) = (manifest.remedies(), manifest.remedies_under_policy());
+    let is_known = |kind: &RemediationKind| *kind != RemediationKind::Change || own.contains(kind);
+    all.into_iter().filter(is_known).collect()
+}
+
 /// Returns the limits that apply to an agent without its own.
 fn defaults(caller: &Caller, policy: &Policy, manifest: &AgentManifest) -> Limits {
     let (limits, gate) = (&policy.limits, &caller.server.settings.gate);
-    let kinds = manifest.remedies_under_policy();
+    let kinds = offered_remedies(manifest);
     Limits {
         min_confidence: Some(limits.min_confidence),
         min_confidence_irreversible: Some(limits.min_confidence_irreversible),
@@ -107,8 +115,7 @@ pub async fn show(caller: Caller, Path(name): Path<String>) -> Reply<PolicyPage>
         version: policy.version,
         form: to_form(policy.of_agent(agent)),
         mesh: defaults(&caller, &policy, &manifest),
-        remedies: manifest
-            .remedies_under_policy()
+        remedies: offered_remedies(&manifest)
             .into_iter()
             .map(to_choice)
             .collect(),
