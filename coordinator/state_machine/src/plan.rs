@@ -116,7 +116,7 @@ pub(crate) fn begin(state: &State, entry: &mut Entry) {
     entry.view.steps = vec![StepState::NotStarted; action.remediation.steps().len()];
 }
 
-/// Removes from a plan's receipt the steps that an earlier undo has taken back.
+/// Removes the undone steps from a plan's receipt.
 pub(crate) fn without_undone_steps(plan: &Entry, mut receipt: Receipt) -> Receipt {
     if plan.is_plan() {
         let left = due_steps(plan).filter(|(at, _)| plan.view.steps[*at] != StepState::Undone);
@@ -126,7 +126,7 @@ pub(crate) fn without_undone_steps(plan: &Entry, mut receipt: Receipt) -> Receip
     receipt
 }
 
-/// Returns true for a plan of which an undo has taken back all that it can.
+/// Returns true if the plan has no step left that an undo can reverse.
 pub(crate) fn is_undone(plan: &Entry) -> bool {
     let mut landed =
         due_steps(plan).filter(|(_, step)| receipt_of(plan.view.step_receipts(), step).is_some());

@@ -1,6 +1,6 @@
 //! Holds a suggestion, a general change, or an action on a workload that git may deploy, until the
 //! actuator has described it. Below rule level 15, no stored facts ask for that. From level 27 on,
-//! they also hold an offer, so that nobody is asked to approve what the actuator would refuse.
+//! they also hold an offer, so that people approve only what the actuator accepts.
 
 use crate::entry::Entry;
 use crate::reply::Reply;
